@@ -2,6 +2,7 @@ import type { AllocationRun, VolumeDone, VolumeTask } from "../../brick/volume/v
 import {
   allocationBytesMax,
   allocationRunsMax,
+  loneRunBytesMax,
   stepBytesMax,
   unmapBlocksMax,
   unmapDescriptorsMax,
@@ -161,7 +162,13 @@ export async function getLbaStatus(command: ScsiCommand): Promise<ScsiResult> {
   const reply = await unit.volume.allocation(startLba * blockBytes, lengthBytes, runsMax, task);
   if (!reply.ok) return faultResult(reply.fault);
   if (task.cancelled) return withStatus(scsiStatus.taskAborted);
-  return parameterData(encodeLbaStatus(startLba, reply.runs), allocationLength);
+  // The volume has cached the whole empty range, so the next answers cost no look-up.
+  const bytesMax = runsMax === 1 ? loneRunBytesMax : lengthBytes;
+  const runs = reply.runs.map((run) => ({
+    ...run,
+    lengthBytes: Math.min(run.lengthBytes, bytesMax),
+  }));
+  return parameterData(encodeLbaStatus(startLba, runs), allocationLength);
 }
 
 const lbaStatusBytes = { head: 8, descriptor: 16 } as const;

@@ -18,8 +18,8 @@ const target = "iqn.2026-11.endisk:disk";
 const sizeBytes = 4 << 20;
 const blocks = sizeBytes / 512;
 
-async function attach() {
-  const volume = new MemoryVolume("disk", sizeBytes);
+async function attach(volumeBytes = sizeBytes) {
+  const volume = new MemoryVolume("disk", volumeBytes);
   const portalGroup = testPortalGroup(memoryDirectory([volume]));
   const initiator = new TestInitiator(portalGroup);
   initiator.login({ target });
@@ -335,6 +335,17 @@ test("GET LBA STATUS distinguishes written and unmapped blocks", async () => {
     `0000000000000018${(blocks - 24).toString(16).padStart(8, "0")}01000000`,
   );
   expectSense(await initiator.read(hex("9e 12 0000000000002000 00000018 00 00"), 24), "5/21/00");
+});
+
+test("GET LBA STATUS shortens a long hole only if it is asked for one descriptor", async (t) => {
+  const { volume, initiator } = await attach(2 ** 40);
+  const runs = [{ lengthBytes: 2 ** 40, mapped: false }];
+  t.mock.method(volume, "allocation", async () => ({ ok: true, runs }));
+  const blocksIn = async (length: string) => {
+    const { data } = await initiator.read(hex(`9e 12 0000000000000000 ${length} 00 00`), 24);
+    return data.readUInt32BE(16);
+  };
+  assert.deepEqual([await blocksIn("00000018"), await blocksIn("00000028")], [2 ** 25, 2 ** 31]);
 });
 
 test("malformed UNMAP lists are refused", async () => {

@@ -1,5 +1,5 @@
 import { assert } from "../../brick/assert.ts";
-import { KiB, MiB, sectorBytes, TiB } from "../../brick/sizes.ts";
+import { GiB, KiB, MiB, sectorBytes, TiB } from "../../brick/sizes.ts";
 import {
   atomicBytesMax,
   compareBytesMax,
@@ -120,6 +120,11 @@ export const portTransitionSeconds = 30;
 export const stepBytesMax = 1 * MiB;
 /** The range that one GET LBA STATUS scans. Its block count fits in one descriptor. */
 export const allocationBytesMax = 1 * TiB;
+/**
+ * The longest range in an answer with one descriptor. QEMU asks for one every 2 GiB, and each time
+ * marks all of it in a bitmap. Without this limit, that takes 9 s for an empty TiB.
+ */
+export const loneRunBytesMax = 16 * GiB;
 export const allocationRunsMax = 1024;
 /** Initiators are warned when the free space falls to this share of the pool. */
 export const softThresholdShare = 0.2;

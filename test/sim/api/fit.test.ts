@@ -9,6 +9,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
+import { isRelease } from "../../tiers/run-size.ts";
 import { pause } from "../engine/scene.ts";
 import { volumeName as name, SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
@@ -170,10 +171,11 @@ test("a restore that fits only coded waits for its conversion, and fills no bric
   // The grains lie apart, so that the fetches in flight are small for these bricks.
   const from = addBackup(large, randomGrains(dataBytes), 16 * dataBytes, 16);
   await cluster.api(restore, { ...from, as: "coded", code: "2+1" });
-  const faults = new Set<string | undefined>();
-  await cluster.poll(() => {
-    assert.ok(bricks().every(({ full }) => !full));
-    return faults.add(cluster.state.volumes.coded!.restore?.fault).has(undefined);
-  }, 600_000);
-  assert.match([...faults].join(), /waits until its data are coded/);
+  const untilRestore = (pattern: RegExp) =>
+    cluster.poll(() => {
+      assert.ok(bricks().every(({ full }) => !full));
+      return pattern.test(cluster.state.volumes.coded!.restore?.fault ?? "complete");
+    }, 600_000);
+  await untilRestore(/waits until its data are coded/);
+  if (isRelease) await untilRestore(/^complete$/);
 });
