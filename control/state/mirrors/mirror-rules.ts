@@ -116,8 +116,8 @@ export function firstCopyObstacle(state: ClusterState, uuid: string): string | n
 
 /**
  * What a snapshot holds, and its time. During a resync, a secondary's volumes are a mix of old and
- * new data, so the snapshot gets their state from the recovery snapshot instead. Its time is that of
- * its newest part.
+ * new data, so the snapshot gets their state from the recovery snapshot instead. Its time is that
+ * of its newest part.
  */
 export function consistentParts(
   state: ClusterState,
