@@ -124,7 +124,7 @@ export const operatorMutants: readonly Mutant[] = [
   ...inFile("control/planning/schedule-planner.test.ts", [
     {
       name: "operator: snapshots from the future push the newest out",
-      file: "control/planning/schedule-planner.ts",
+      file: "control/state/schedules/expiry.ts",
       text: "snapshot.scheduled).reverse();",
       instead: "snapshot.scheduled).sort((a, b) => b.takenMs - a.takenMs);",
       scenario: "snapshots with future timestamps do not cause the newest real ones to expire",

@@ -76,7 +76,7 @@ export const snapshotMutants: readonly Mutant[] = [
   ...inFile("control/planning/schedule-planner.test.ts", [
     {
       name: "a schedule deletes what another volume of the snapshot needs",
-      file: "control/planning/schedule-planner.ts",
+      file: "control/state/schedules/expiry.ts",
       text: "  for (const [uuid, newestFirst] of byVolume) {\n",
       instead: "  for (const [uuid, newestFirst] of [...byVolume].slice(0, 1)) {\n",
       scenario: "a snapshot of several volumes is kept while any volume's retention needs it",
