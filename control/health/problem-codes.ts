@@ -65,6 +65,10 @@ export const problemTable = {
   repository_hanging: ["warning", "A repository's store does not answer."],
   repository_altered: ["warning", "A store or backup server has sent data that is not authentic."],
   repository_unchecked: ["warning", "No check of a repository has completed for two days."],
+  restore_stuck: [
+    "warning",
+    "A volume cannot get the rest of its data from its backup at present.",
+  ],
   backup_stuck: ["warning", "Volumes cannot be backed up to a repository at present."],
   backup_failed: ["warning", "The last backup of a volume to a repository failed."],
   backup_old: ["warning", "A volume's last good backup is older than twice its interval."],

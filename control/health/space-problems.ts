@@ -8,7 +8,12 @@ import { isOutOfSpace, isSpaceExhausted } from "../../brick/cluster/placement/fu
 import { isLasting, writePlacement } from "../../brick/cluster/placement/placement.ts";
 import { copiesNeeded } from "../../brick/cluster/placement/redundancy.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
-import { isMappedKnown, mappedBytes, writableBytesBy } from "../node/brick-stats.ts";
+import {
+  copiesPossible,
+  isMappedKnown,
+  mappedBytes,
+  writableBytesBy,
+} from "../node/brick-stats.ts";
 import { spaceThresholds } from "../state/bricks/brick-commands.ts";
 import { usualCopies } from "../state/bricks/free-space.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
@@ -75,8 +80,7 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
 function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding[] {
   const all = [...stats.values()];
   const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
-  const withSpace = all.filter(({ capacityBytes }) => capacityBytes > 0);
-  const copies = Math.min(usualCopies(Object.values(state.volumes)), withSpace.length);
+  const copies = copiesPossible(stats, usualCopies(Object.values(state.volumes)));
   // A brick's free space is usable only if other bricks have space for the data's other copies.
   const free = copies * writableBytesBy(state, stats, copies);
   if (used + free === 0) return [];

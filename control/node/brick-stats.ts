@@ -366,6 +366,11 @@ export function isMappedKnown(
   return counted >= shards.length && !all.some((report) => report.mappedGuesses.includes(branch));
 }
 
+/** The copies that a write gets now: no more than there are answering bricks that store data. */
+export function copiesPossible(stats: ReadonlyMap<number, BrickStats>, copies: number): number {
+  return Math.min(copies, [...stats.values()].filter((brick) => brick.capacityBytes > 0).length);
+}
+
 /** How many bytes hosts can still write with `copies` copies, on the bricks that answered. */
 export function writableBytesBy(
   state: ClusterState,

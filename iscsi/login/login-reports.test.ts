@@ -58,7 +58,10 @@ test("a refused login is logged with its initiator name, control characters esca
     lines[0],
   );
   new TestInitiator(portalGroup).login({ target: `${target}-new` });
-  assert.match(lines[1]!, /login of iqn.2026-11.test:initiator .* refused: 0203/);
+  assert.match(
+    lines[1]!,
+    /login of iqn.2026-11.test:initiator .* refused: 0203, there is no target/,
+  );
 });
 
 test("two hosts that share an initiator name are reported, a repeated login is not", () => {

@@ -131,8 +131,8 @@ function admit(
   if (view === "forbidden") return refuse(loginStatus.notAuthorized);
   const [first] = volumesOf(portalGroup, identity).values();
   if (first === undefined) {
-    if (view === "absent" || !isOrphanOf(portalGroup, identity, view))
-      return refuse(loginStatus.notFound);
+    if (view === "absent") return refuse(loginStatus.notFound, `there is no target ${targetName}`);
+    if (!isOrphanOf(portalGroup, identity, view)) return refuse(loginStatus.notFound);
     const why = `its volume was deleted or renamed, and ${targetName} is a new one: log out and log in again; QEMU needs another initiator name or volume name for a day`;
     return refuse(loginStatus.removed, why);
   }

@@ -2,6 +2,22 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant lets a wrong clock, a slow store, a thief or an ambiguous name harm backups. */
 export const repositoryUseMutants: readonly Mutant[] = [
+  ...inFile("test/sim/backups/backups.test.ts", [
+    {
+      name: "a repository moves under a running backup",
+      file: "control/state/backups/backup-commands.ts",
+      text: "isRunning && reach.address !== address",
+      instead: 'isRunning && reach.address === ""',
+      scenario: "a repository that has moved keeps its schedule, and its stuck restore resumes",
+    },
+    {
+      name: "a stuck restore is no problem",
+      file: "control/health/backups/backup-problems.ts",
+      text: "    ...stuckRestores(facts),\n",
+      instead: "",
+      scenario: "a repository that has moved keeps its schedule, and its stuck restore resumes",
+    },
+  ]),
   ...inFile("brick/backup/known-blocks.test.ts", [
     {
       name: "the dedup cache has the plain hashes of blocks",

@@ -9,6 +9,24 @@ export const statusMutants: readonly Mutant[] = [
     instead: "return isHeard(link);",
     caughtBy: ["test/sim/bricks/broken-links.test.ts"],
   },
+  ...inFile("test/sim/api/repeated-creates.test.ts", [
+    {
+      name: "a volume with too few bricks looks full",
+      file: "control/api/admin/views.ts",
+      text: "copiesPossible(stats, copies)",
+      instead: "copies",
+      scenario: "a volume that wants more copies than there are bricks still shows free space",
+    },
+  ]),
+  ...inFile("control/api/client/api-client.test.ts", [
+    {
+      name: "a change goes to all silent bricks at once",
+      file: "control/api/client/api-client-io.ts",
+      text: "isRead && !isQuick",
+      instead: "!isQuick",
+      scenario: "a read waits for all silent bricks together, and a change for one at a time",
+    },
+  ]),
   ...inFile("test/sim/bricks/broken-links.test.ts", [
     {
       name: "status: a brick that is down counts as a broken link",

@@ -51,7 +51,7 @@ process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 const setParentDeathSignal = 1;
 cFunction("int prctl(int option, long value)")?.(setParentDeathSignal, constants.signals.SIGKILL);
 // Ignore signals to the process group: only the brick stops this process.
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1"]) process.on(signal, () => {});
 
 /** A sequential scan prefetches the change status of this many grains (4 GiB) in one call. */
 const lookAheadGrains = 64 * grainsPerShardRun;

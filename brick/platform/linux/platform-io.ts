@@ -47,7 +47,7 @@ export interface RealPlatformOptions {
   network: Network;
   log: Log;
   /** Whether traces are formatted and logged, at the level `debug`. */
-  logsTraces?: boolean | undefined;
+  logsTraces?: (() => boolean) | undefined;
   /** Memory of the key-value store. */
   memory?: KvMemory;
   /** See `Disk.keptFilesMax`. */
@@ -69,7 +69,7 @@ export async function openRealPlatform(options: RealPlatformOptions): Promise<Pl
     prng: new Prng(randomBytes(6).readUIntBE(0, 6)),
     log,
     trace: (name, fields) => {
-      if (options.logsTraces) log(`trace: ${name} ${fieldsText(fields)}`, "debug");
+      if (options.logsTraces?.()) log(`trace: ${name} ${fieldsText(fields)}`, "debug");
     },
     crash: (reason): never => {
       // Write synchronously, because the process exits before any asynchronous write would run.

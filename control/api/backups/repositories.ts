@@ -63,7 +63,7 @@ export async function createRepository(admin: Admin, request: NewRepository) {
   }
   const state = await admin.fresh();
   const known = repositoryNamed(state, name);
-  if (known !== undefined) return changeCredentials(admin, known, request);
+  if (known !== undefined) return changeRepository(admin, known, request);
   if ((repositoryById(state, id) ?? keptVolume(state, id)) !== undefined) {
     throw new Refusal("exists", `id ${id} is that of another repository or volume: choose another`);
   }
@@ -105,8 +105,8 @@ function foreignFields({ address }: NewRepository) {
   return address.startsWith("servers:") ? ofS3 : ([...ofS3, "secretAccessKey"] as const);
 }
 
-/** Only the recovery key allows a repository's credentials to be replaced. */
-async function changeCredentials(admin: Admin, known: RepositoryRecord, request: NewRepository) {
+/** Only the recovery key allows a repository's credentials or address to be replaced. */
+async function changeRepository(admin: Admin, known: RepositoryRecord, request: NewRepository) {
   const { name, address, id, isEncrypted } = known;
   const old = accessTo(admin, name, known);
   // A retry means that the reply with the recovery file was lost, so return the file again, unless
@@ -123,19 +123,17 @@ async function changeCredentials(admin: Admin, known: RepositoryRecord, request:
     (request.bytesPerSecondMax ?? 0) === known.rateBytes &&
     isSameSecret(Buffer.from(request.secretAccessKey), Buffer.from(old.secretAccessKey));
   if (address === request.address && isRepeated) return withRecoveryFile(admin, name);
-  if (address === request.address && request.encrypt && !isEncrypted) {
+  if (request.encrypt && !isEncrypted) {
     const message = `there is a repository ${name} already, and it is not encrypted; choose another name and address, or say --no-encrypt to change its credentials`;
     throw new Refusal("exists", message);
   }
-  if (
-    address !== request.address ||
-    !isSameSecret(Buffer.from(request.key ?? ""), Buffer.from(old.identity))
-  ) {
-    const message = `there is a repository ${name} already; to change its credentials, give the same address and its recovery file`;
+  if (!isSameSecret(Buffer.from(request.key ?? ""), Buffer.from(old.identity))) {
+    const message = `there is a repository ${name} already; to change its credentials or address, give its recovery file`;
     throw new Refusal("exists", message);
   }
   const { endpoint, region, brick = 0, bytesPerSecondMax: rateBytes = 0 } = request;
-  const reach = { endpoint, region, brick, sealed: seal(admin, known, request, isEncrypted) };
+  const sealed = seal(admin, known, request, isEncrypted);
+  const reach = { address: request.address, endpoint, region, brick, sealed };
   await work(admin, { ...known, ...reach }, { name: "examine" });
   await admin.submit({ type: "changeRepository", id, ...reach, rateBytes });
   // The change is made, so the caller needs the new recovery file even if the store now fails.

@@ -40,20 +40,32 @@ export type Attempt = AdminReply<unknown> | string;
 
 /** Calls the API of a cluster with its secret, and fails over from one brick to the next. */
 export function apiClient(options: ApiClientOptions): Api {
-  return apiOver((request) => sendToAny(options, (turn) => sendToBrick(options, request, turn)));
+  return apiOver((request) =>
+    sendToAny(options, (turn) => sendToBrick(options, request, turn), request.method === "GET"),
+  );
 }
 
-/** Tries the bricks in order, until one of them takes the request. */
+/**
+ * Tries the bricks in order, until one of them takes the request. If it `isRead`, the silent bricks
+ * get their second try together, so that any number of dead machines costs one long timeout.
+ */
 export async function sendToAny(
   { addresses, isStarting }: Pick<ApiClientOptions, "addresses" | "isStarting">,
   send: (turn: Turn) => Promise<Attempt>,
+  isRead = false,
 ): Promise<AdminReply<unknown>> {
   const turns = addresses.map((address) => ({ address, isQuick: addresses.length > 1 }));
   const unreached = new Map<string, string>();
+  const sentEarly = new Map<Turn, Promise<Attempt>>();
   let refusal: AdminReply<unknown> | null = null;
   for (let turn = turns.shift(); turn !== undefined; turn = turns.shift()) {
     const { address, isQuick } = turn;
-    const reply = await send(turn);
+    const attempt = sentEarly.get(turn) ?? send(turn);
+    sentEarly.delete(turn);
+    for (const later of isRead && !isQuick ? turns : []) {
+      if (!sentEarly.has(later)) sentEarly.set(later, send(later));
+    }
+    const reply = await attempt;
     if (typeof reply !== "string") {
       if (reply.ok || reply.fault.askAnother !== true) return reply;
       refusal ??= reply;

@@ -28,6 +28,7 @@ export function backupProblems(facts: HealthInput): Finding[] {
   return [
     ...storeTroubles(facts),
     ...stuckRuns(facts),
+    ...stuckRestores(facts),
     ...givenUp(facts),
     ...skippedVolumes(facts),
     ...old,
@@ -82,6 +83,23 @@ function stuckRuns({ state }: HealthInput): Finding[] {
         because: lacksSnapshot ? ["starvation"] : causesOf([brick]),
       },
     ];
+  });
+}
+
+function stuckRestores({ state }: HealthInput): Finding[] {
+  return Object.values(state.volumes).flatMap(({ name, restore }): Finding | [] => {
+    if (restore === undefined || restore.fault === "") return [];
+    const repository = repositoryById(state, restore.repository);
+    return {
+      code: "restore_stuck",
+      subject: `volume ${name}`,
+      what: `the restore of volume ${name} is stuck: ${restore.fault}`,
+      sinceMs: 0,
+      doing: "it is retried automatically; hosts wait when they read data that are not there yet",
+      advice:
+        "fix the error; if the backup is damaged, restore another one, or get what is left of it with `endisk backup restore --to FILE`",
+      because: causesOf([repository?.brick ?? 0]),
+    };
   });
 }
 

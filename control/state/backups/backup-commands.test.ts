@@ -51,7 +51,12 @@ test("a recovery key is confirmed once, and credentials can be replaced", () => 
   cluster.ok({ type: "confirmRepository", id: offsite });
   assert.equal(cluster.refused({ type: "confirmRepository", id: offsite }), "no_change");
   const reach = { endpoint: "", region: "", rateBytes: 2 ** 20, brick: 0, sealed: "bmV3" };
-  const change = { type: "changeRepository", id: offsite, ...reach } as const;
+  const change = {
+    type: "changeRepository",
+    id: offsite,
+    address: "/srv/offsite",
+    ...reach,
+  } as const;
   assert.equal(cluster.refused({ ...change, brick: 9 }), "unknown");
   cluster.ok(change);
   const { isConfirmed, rateBytes, sealed, address } = cluster.state.repositories.offsite!;

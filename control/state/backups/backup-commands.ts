@@ -56,6 +56,7 @@ const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
 
 /** The settings for connecting to a repository. */
 const reach = {
+  address: repositoryAddress,
   endpoint: storeEndpoint,
   region: storeRegion,
   rateBytes: backupRate,
@@ -72,7 +73,6 @@ export const backupCommands = {
   createRepository: addingCommand(createRepository, {
     name: repositoryName,
     id: clientId,
-    address: repositoryAddress,
     ...reach,
     isEncrypted: z.boolean(),
     /** True if the operator has already retyped the recovery key. */
@@ -82,7 +82,7 @@ export const backupCommands = {
   }),
   /** Records that the operator has retyped the recovery key, which shows that it was saved. */
   confirmRepository: plainCommand(confirmRepository, { id: clientId }),
-  /** Replaces the repository's connection settings and credentials. */
+  /** Replaces the repository's address, connection settings and credentials. */
   changeRepository: plainCommand(changeRepository, { id: clientId, ...reach }),
   /** Records that the repository was maintained, and how many of its backups are damaged. */
   noteRepository: plainCommand(noteRepository, { id: clientId, damagedCount: counter }),
@@ -173,9 +173,7 @@ export function newRepositoryFault(
   if (others.some((other) => other.name === name || other.id === id)) {
     return refused("taken", "there is one of that name; choose another");
   }
-  const twin = others.find(
-    (other) => other.address === address && other.endpoint === endpoint && other.brick === brick,
-  );
+  const twin = twinOf(state, { id, address, endpoint, brick });
   if (twin !== undefined) return refused("taken", `${address} is repository ${twin.name} already`);
   if (others.length >= limits.repositories.max) {
     return refused(
@@ -185,6 +183,18 @@ export function newRepositoryFault(
   }
   const fault = brickFault(state, brick);
   return fault === null ? null : refused("unknown", fault);
+}
+
+/** Another repository at the same place. */
+function twinOf(
+  state: ClusterState,
+  { id, address, endpoint, brick }: Pick<RepositoryRecord, "id" | "brick" | "address" | "endpoint">,
+): RepositoryRecord | undefined {
+  return Object.values(state.repositories)
+    .filter((other) => other.id !== id)
+    .find(
+      (other) => other.address === address && other.endpoint === endpoint && other.brick === brick,
+    );
 }
 
 function confirmRepository(state: ClusterState, { id }: CommandOf<"confirmRepository">): Applied {
@@ -203,9 +213,18 @@ function changeRepository(
 ): Applied {
   const repository = repositoryById(state, reach.id);
   if (repository === undefined) return noRepository(state, reach.id);
+  const { id, name, address } = repository;
+  const refused = (code: CommandFault["code"], why: string) =>
+    refuse(state, code, `cannot change repository ${name}: ${why}`);
   const fault = brickFault(state, reach.brick);
-  if (fault !== null) {
-    return refuse(state, "unknown", `cannot change repository ${repository.name}: ${fault}`);
+  if (fault !== null) return refused("unknown", fault);
+  const twin = twinOf(state, reach);
+  if (twin) return refused("taken", `${reach.address} is repository ${twin.name} already`);
+  // The run would end at the old address, and count as a backup at the new one.
+  const isRunning = Object.values(state.backupRuns).some((run) => run.repository === id);
+  if (isRunning && reach.address !== address) {
+    const advice = `wait, or end it with \`endisk backup cancel --to ${name}\``;
+    return refused("not_now", `a backup to ${address} is running; ${advice}`);
   }
   return done(withRepository(state, { ...repository, ...reach }));
 }

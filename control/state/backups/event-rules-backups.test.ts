@@ -24,9 +24,12 @@ test("changes to a repository and its schedules are logged", () => {
     "protection_ended/warning: volume red no longer has scheduled backups in repository offsite",
   ]);
   const reach = { endpoint: "", region: "", rateBytes: 2 ** 20, brick: 0, sealed: "bmV3" };
-  assert.deepEqual(said(cluster, { type: "changeRepository", id: offsite, ...reach }), [
-    "repository_changed/info: repository offsite has new credentials or another address, and 1MiB/s at most",
-  ]);
+  assert.deepEqual(
+    said(cluster, { type: "changeRepository", id: offsite, address: "/new", ...reach }),
+    [
+      "repository_changed/info: repository offsite has new credentials or another address, and 1MiB/s at most",
+    ],
+  );
   assert.deepEqual(said(cluster, { type: "confirmRepository", id: offsite }), [
     "repository_confirmed/info: the recovery key of repository offsite was confirmed",
   ]);

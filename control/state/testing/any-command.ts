@@ -285,6 +285,7 @@ const examples: Examples = {
     {
       type: "changeRepository",
       id: repository,
+      address: "/srv/moved",
       endpoint: "",
       region: "eu",
       rateBytes: 2 ** 20,

@@ -37,14 +37,14 @@ test("a new volume's free space counts a brick that has just come up", async () 
   const server = apiAt(cluster.node(1));
   const { api } = simClient(cluster, () => server);
   const create = async (name: string) =>
-    (await api("POST /v1/volumes", { name, sizeBytes, copies: 3 })).freeBytes;
+    (await api("POST /v1/volumes", { name, sizeBytes: 2 ** 42, copies: 1 })).freeBytes;
   cluster.crash(3);
   await cluster.until(() => !isUp());
   const cachedMs = cluster.world.clock.nowMs;
-  assert.equal(await create("before"), 0);
+  const perBrickBytes = (await create("before")) / 2;
   cluster.start(3);
   await cluster.until(isUp);
-  assert.equal(await create("after"), sizeBytes);
+  assert.equal(Math.round((await create("after")) / perBrickBytes), 3);
   assert.ok(cluster.world.clock.nowMs - cachedMs < 1000, "the cached reports had expired anyway");
 });
 
@@ -102,4 +102,10 @@ test("a repeated snapshot succeeds only if it names the same volumes", async () 
     await cluster.refusal("POST /v1/snapshots", { id: id(1), name: "both", volumes: ["a"] }),
     /^exists: .*is another snapshot/,
   );
+});
+
+test("a volume that wants more copies than there are bricks still shows free space", async () => {
+  const { api } = await SimCluster.start();
+  const made = await api("POST /v1/volumes", { name: "wide", sizeBytes, copies: 4 });
+  assert.equal(made.freeBytes, sizeBytes);
 });

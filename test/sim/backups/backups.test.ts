@@ -267,6 +267,44 @@ test("a repository gets new credentials only with its recovery key", async () =>
   assert.equal(cluster.state.repositories.offsite!.rateBytes, 2 ** 20);
 });
 
+test("a repository that has moved keeps its schedule, and its stuck restore resumes", async () => {
+  const { cluster, store, backups } = await startWithStore();
+  const repository = "offsite";
+  await addRepository(cluster);
+  await write(cluster, 7);
+  const { id } = cluster.state.repositories.offsite!;
+  const uuids = [cluster.state.volumes[volumeName]!.uuid];
+  await startBackup(cluster);
+  await cluster.until(() => cluster.state.backedUp.length === 1);
+  const backup = backups()[0]!.digest;
+  store.stepMsMax = second;
+  await cluster.api("POST /v1/backups/{backup}/restore", { repository, backup, as: "old" });
+  store.backups.set("/new", backups()).delete(address);
+  store.identities.set("/new", memoryIdentity);
+  store.stepMsMax = 20;
+  const stuckRestore = async () => {
+    await cluster.run(15 * second);
+    const { problems } = (await cluster.api("GET /v1/status")).health;
+    return problems.find(({ code }) => code === "restore_stuck")?.what ?? "none";
+  };
+  assert.match(await stuckRestore(), /volume old is stuck: .* no repository at .srv/);
+  const rule = { everyMs: 24 * hour, keep };
+  await cluster.submit({ type: "setBackupSchedule", uuids, repository: id, rule });
+  await cluster.until(() => Object.keys(cluster.state.backupRuns).length === 1);
+  const move = (to: string, key = memoryIdentity) =>
+    ["POST /v1/repositories", { name: repository, address: to, key }] as const;
+  await cluster.api("POST /v1/repositories", { name: "other", address: "/other" });
+  assert.match(await cluster.refusal(...move("/new", otherKey)), /give its recovery file/);
+  assert.match(await cluster.refusal(...move("/empty")), /no repository at .empty/);
+  assert.match(await cluster.refusal(...move("/other")), /is repository other already/);
+  assert.match(await cluster.refusal(...move("/new")), /a backup to .srv.backup is running/);
+  await cluster.api("POST /v1/backups/cancel", { repository });
+  assert.match((await cluster.api(...move("/new"))).recoveryFile, /\/new/);
+  assert.equal(await stuckRestore(), "none");
+  assert.equal(cluster.state.volumes.old!.restore, undefined);
+  assert.equal(cluster.state.backupSchedules.length, 1);
+});
+
 test("repeating a create request with encryption fails if the repository is unencrypted", async () => {
   const { cluster } = await startWithStore();
   const s3 = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" };

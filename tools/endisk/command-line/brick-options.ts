@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import type { Log } from "../../../brick/platform/log-levels.ts";
+import type { Log, LogLevel } from "../../../brick/platform/log-levels.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
@@ -48,8 +48,9 @@ export interface BrickOptions {
   /** The file with the master key. If null, the brick generates its own key. */
   masterKeyFile: string | null;
   readonly log: Log;
-  /** Whether `log` keeps lines of the level `debug`. */
-  readonly logsTraces?: boolean;
+  /** The least severe level that `log` keeps. `toggleDebug` changes it. */
+  readonly logLevel?: { readonly now: LogLevel };
+  readonly toggleDebug?: () => void;
 }
 
 export interface JoinOptions {

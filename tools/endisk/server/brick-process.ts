@@ -230,7 +230,7 @@ async function openNode(
     indexFolder: index?.apartFolder,
     network,
     log,
-    logsTraces: options.logsTraces,
+    logsTraces: () => options.logLevel?.now === "debug",
     memory: parts,
     keptFilesMax: Math.min(segmentFilesMax, Math.floor(openFilesMax() * segmentFilesShare)),
   });

@@ -32,7 +32,7 @@ import {
   reverseProxyOf,
   trustedProxyOption,
 } from "../../command-line/proxy-options.ts";
-import { filteredLog } from "../../command-line/severity.ts";
+import { switchableLog } from "../../command-line/severity.ts";
 import {
   type SitePortOptions,
   siteAdvertiseOption,
@@ -159,8 +159,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     init: false,
     ...(bootstrap && { bootstrap }),
     masterKeyFile: given.masterKeyFile ?? null,
-    logsTraces: logLevel === "debug",
-    log: filteredLog(logLevel, (line, level) => sayLine(logText(line, level), process.stderr)),
+    ...switchableLog(logLevel, (line, level) => sayLine(logText(line, level), process.stderr)),
   };
 }
 
@@ -366,6 +365,7 @@ function checkInstalledBrick({ dataFolder, join }: BrickOptions): void {
 async function runBrick(options: BrickOptions, supervised: boolean): Promise<void> {
   requireMachine();
   beginWithin(options.memoryBytes);
+  process.on("SIGUSR1", () => options.toggleDebug?.());
   const { reportToServiceManager } = await import("../../../linux/service-manager-io.ts");
   const service = reportToServiceManager();
   const { dataFolder, log } = options;
