@@ -28,13 +28,18 @@ export interface SpacePressure {
   readonly counting?: boolean | undefined;
 }
 
+export const deferredBranchesMax = 256;
+
 export interface BrickHealth {
   /** The number of damaged chunks found since the brick started. */
   readonly corruptChunks: number;
   /** How many shards with this brick as their primary are still being repaired. */
   readonly repairPending: number;
-  /** Set while chunks of those shards wait for the coder or for space to get further copies. */
-  readonly isRaiseDeferred?: true | undefined;
+  /**
+   * The branches whose chunks in those shards wait to get further copies (raise-plan.ts). Sorted.
+   * Absent if there are none, and "any" if there are more than `deferredBranchesMax`.
+   */
+  readonly deferredBranches?: readonly number[] | "any" | undefined;
   /** The number of encrypted volumes whose keys the brick lacks. */
   readonly keysLacking: number;
   /** Bricks that are up but not directly reachable from this one (rpc/relay.ts). Sorted. */

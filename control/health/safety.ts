@@ -60,8 +60,9 @@ export function volumesNeeding(facts: Facts, bricks: readonly number[]): VolumeR
   const { state } = facts;
   const needed = [...Object.values(state.volumes), ...Object.values(state.destroyed ?? {})];
   return needed.filter((volume) => {
-    const domains = mayHaveFragments(facts, volume) ? Math.min(2, volume.copies) : volume.copies;
-    return bricks.length >= volume.copies && !areTogether(state, bricks, domains);
+    const copies = volume.copiesMade ?? volume.copies;
+    const domains = mayHaveFragments(facts, volume) ? Math.min(2, copies) : copies;
+    return bricks.length >= copies && !areTogether(state, bricks, domains);
   });
 }
 

@@ -1,4 +1,10 @@
-import { type ClusterState, isLed, isReachable } from "../../brick/cluster/cluster-state.ts";
+import { historyOf } from "../../brick/cluster/branches.ts";
+import {
+  type ClusterState,
+  isLed,
+  isReachable,
+  type VolumeRecord,
+} from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { holdsReplica, replicasNow } from "../state/shards/shard-commands.ts";
 
@@ -14,17 +20,27 @@ export function looksDrained(state: ClusterState, number: BrickNumber): boolean 
   return isSettled && isRepaired(state);
 }
 
-/** Whether all data and all shards of the address map appear fully replicated. */
+/** Whether all data and the address map appear fully replicated, apart from deferred raises. */
 export function looksComplete(state: ClusterState): boolean {
   const wanted = replicasNow(state);
   const isWhole = state.shards.every((shard, number) => {
     const isFull = shard.members.length >= wanted(number) && shard.candidates.length === 0;
     return isFull && isLed(state, shard);
   });
-  const isDeferred = Object.values(state.bricks).some(
-    (brick) => isReachable(brick) && brick.health.isRaiseDeferred,
-  );
-  return isWhole && !isDeferred && isRepaired(state);
+  return isWhole && isRepaired(state);
+}
+
+/** Whether further copies are deferred for data that the volume or its history may read. */
+export function isRaiseDeferred(state: ClusterState, volume: VolumeRecord): boolean {
+  const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
+  const read = new Set(points.map(({ branch }) => branch));
+  for (const { branch, origins } of state.flattenings ?? []) {
+    if (read.has(origins[0]!.branch)) read.add(branch);
+  }
+  return Object.values(state.bricks)
+    .filter(isReachable)
+    .map(({ health }) => health.deferredBranches ?? [])
+    .some((branches) => branches === "any" || branches.some((branch) => read.has(branch)));
 }
 
 function isRepaired({ bricks }: ClusterState): boolean {

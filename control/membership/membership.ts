@@ -20,7 +20,7 @@ import { removedForGood, storeRefusal } from "../state/bricks/brick-commands.ts"
 import type { Command } from "../state/commands.ts";
 import { mayHaveLostPower } from "../state/hosts/unit-commands.ts";
 import { isDamaged } from "../state/shards/shard-commands.ts";
-import { looksComplete, looksDrained } from "./drained.ts";
+import { isRaiseDeferred, looksComplete, looksDrained } from "./drained.ts";
 import type { Keepalive, ShardStatus } from "./keepalive.ts";
 import { nextQuiescence, type Quiescence } from "./quiescence.ts";
 import { notedSpace, shouldCommitSpace } from "./space-reports.ts";
@@ -448,10 +448,11 @@ export function completedVolumes(
   const looksSo = widened.length > 0 && looksComplete(state);
   const names = new Set(widened.map(({ uuid, copies }) => `${uuid} ${copies}`));
   for (const name of completeSinceMs.keys()) if (!names.has(name)) completeSinceMs.delete(name);
-  return widened.filter(
-    ({ uuid, copies }) =>
-      heldFor(completeSinceMs, `${uuid} ${copies}`, looksSo, nowMs) >= 2 * leaseSpanMs(timing),
-  );
+  return widened.filter((volume) => {
+    const isMet = looksSo && !isRaiseDeferred(state, volume);
+    const name = `${volume.uuid} ${volume.copies}`;
+    return heldFor(completeSinceMs, name, isMet, nowMs) >= 2 * leaseSpanMs(timing);
+  });
 }
 
 /** How long a condition has held without interruption; -1 if it does not hold now. */

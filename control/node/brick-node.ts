@@ -201,7 +201,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
     health: () => ({
       corruptChunks: store.counters.corruptChunks,
       repairPending: started?.services.repair.restoringShards() ?? 0,
-      ...(started?.services.repair.isRaiseDeferred && { isRaiseDeferred: true }),
+      ...started?.services.repair.deferredRaises(),
       keysLacking: started?.services.keys.lackingLong ?? 0,
       brokenLinks: relay.brokenLinks().slice(0, brokenLinksMax),
       isStarved: loopDelay.isStarved,

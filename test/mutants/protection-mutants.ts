@@ -5,9 +5,9 @@ export const protectionMutants: readonly Mutant[] = [
   ...inFile("test/sim/volumes/protect.test.ts", [
     {
       name: "repair does not look again when a volume wants more copies",
-      file: "brick/upkeep/repair/repair-plan.ts",
-      text: 'return [...leaving, ...widened].join(",");',
-      instead: 'return leaving.join(",");',
+      file: "brick/upkeep/repair/raise-plan.ts",
+      text: "copiesMade !== undefined",
+      instead: "copiesMade === 0",
       scenario: "raising a volume to three copies completes although the copying brick crashes",
     },
   ]),
@@ -100,8 +100,8 @@ export const protectionMutants: readonly Mutant[] = [
     },
     {
       name: "redundancy: deferred copies count as made",
-      file: "control/membership/drained.ts",
-      text: " && !isDeferred",
+      file: "control/membership/membership.ts",
+      text: " && !isRaiseDeferred(state, volume)",
       instead: "",
       scenario: "data that wait for a code keep their copies, and hold up no drain",
     },

@@ -191,4 +191,43 @@ export const tenantMutants: readonly Mutant[] = [
       scenario: "volumes that cannot be backed up are named, and the others of their run go on",
     },
   ]),
+  ...inFile("test/sim/projects/upkeep.test.ts", [
+    {
+      name: "raises: each one voids the scans of repair",
+      file: "brick/upkeep/repair/repair.ts",
+      text: "() => this.#causes().repair,",
+      instead: "() => this.#causes().repair + this.#causes().raise,",
+      scenario: "raising copies again and again holds up no rolling restart",
+    },
+    {
+      name: "raises: repair keeps its old findings",
+      file: "brick/upkeep/repair/repair.ts",
+      text: "this.#walkOf(replica)!.refresh()",
+      instead: "this.#walkOf(replica)",
+      scenario: "after a raise from one copy, no brick is said to have the only one",
+    },
+    {
+      name: "raises: a deferred one holds back all",
+      file: "control/membership/drained.ts",
+      text: "branches.some((branch) => read.has(branch))",
+      instead: "branches.length > 0",
+      scenario: "a raise that has to wait holds back only the volumes that read its data",
+    },
+    {
+      name: "raises: a clone does not wait for its origins",
+      file: "control/membership/drained.ts",
+      text: "[line, ...line.origins]",
+      instead: "[line]",
+      scenario: "a raise that has to wait holds back only the volumes that read its data",
+    },
+  ]),
+  ...inFile("control/health/bricks/stopping.test.ts", [
+    {
+      name: "raises: a stop counts on copies that are not made",
+      file: "control/health/safety.ts",
+      text: "volume.copiesMade ?? volume.copies",
+      instead: "volume.copies",
+      scenario: "copies that are still being made do not count for a stop",
+    },
+  ]),
 ];

@@ -1,10 +1,10 @@
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
-import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
 import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
 import { mayGrowOn } from "../../cluster/placement/slack.ts";
 import { codeObstacle } from "../../cluster/volume-codes.ts";
-import { type Extent, holdersMax } from "../../map/table/grain.ts";
+import type { Extent } from "../../map/table/grain.ts";
 import { copyBytesOf, partBytesOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { planFragmentRepairs } from "./fragment-plan.ts";
@@ -14,14 +14,26 @@ import { planRepairs, type RepairTask } from "./repair-plan.ts";
  * A *repair* gives a chunk back the redundancy that it had, and may take the last free byte. A
  * *raise* adds what an operator has asked for since. No data are at risk while that waits, so it
  * comes after all repairs, leaves hosts their space, and holds up no drain when it is deferred.
+ * Tenants can ask for raises at any time. So these have walks of their own, and never void what
+ * repair knows, on which `/ready` and `brick can-stop` depend.
  */
 
-/** Added to the `living` copies of a raise, so that it is less urgent than any repair. */
-export const raiseRank = holdersMax + 1;
+/** A fingerprint of the raises that are not complete. Empty if there are none. */
+export function raiseCause(state: ClusterState): string {
+  return keptVolumes(state)
+    .filter(({ copiesMade }) => copiesMade !== undefined)
+    .map(({ branch, copies }) => `${branch}x${copies}`)
+    .join();
+}
+
+/** Whether a reader of the record waits for more copies or parity. */
+export function isBeingRaised(wanted: RecordRedundancy): boolean {
+  return wanted.copiesMade < wanted.copies || wanted.coded.copiesMade < wanted.coded.copies;
+}
 
 /** A raise that repair does not carry out now. */
 export interface DeferredRaise {
-  /** The bytes that no brick can take. 0 if the chunk is left to the coder. */
+  /** The bytes that no brick can take. 0 if the chunk is left to the coder or to repair. */
   readonly blockedBytes: number;
 }
 
@@ -41,8 +53,9 @@ export function isRaisedByCoder(
   return copyBytesOf(extent) >= codedBytesMin && codeObstacle(state, code) === null;
 }
 
-/** Plans the repair of the chunk that all these extents name, or else its raise. */
+/** Plans the repair or the raise of the chunk that all these extents name. */
 export function planRedundancy(
+  work: "repair" | "raise",
   state: ClusterState,
   wanted: RecordRedundancy,
   { grain, extents }: { grain: number; extents: readonly Extent[] },
@@ -55,12 +68,14 @@ export function planRedundancy(
       : planFragmentRepairs(state, copies, grain, extent, mayTake);
   const { copies, copiesMade } = copiesFor(wanted, extent);
   const repairs = plan(copiesMade);
-  if (copiesMade === copies || repairs.some((task) => task !== "stuck")) return repairs;
-  if (isLeftToCoder(extent)) return [...repairs, { blockedBytes: 0 }];
+  if (work === "repair") return repairs;
+  if (copiesMade === copies || repairs.some((task) => task !== "stuck")) {
+    return repairs.map(() => ({ blockedBytes: 0 }));
+  }
+  if (isLeftToCoder(extent)) return [{ blockedBytes: 0 }];
   // Each fragment has a task of its own, while one task makes all copies.
   const blockedBytes = partBytesOf(extent) * (extent.dataFragments ? 1 : copies - copiesMade);
-  const raises = plan(copies, (brick) => mayGrowOn(state, brick)).map((task) =>
-    task === "stuck" ? { blockedBytes } : { ...task, living: task.living + raiseRank },
+  return plan(copies, (brick) => mayGrowOn(state, brick)).map((task) =>
+    task === "stuck" ? { blockedBytes } : task,
   );
-  return [...repairs, ...raises];
 }

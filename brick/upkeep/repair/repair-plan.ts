@@ -4,7 +4,6 @@ import {
   type ClusterState,
   isReachable,
   replicasWanted,
-  widenedVolumes,
 } from "../../cluster/cluster-state.ts";
 import { domainsOf, isLasting } from "../../cluster/placement/failure-domain.ts";
 import { repairPlacement, takesNew } from "../../cluster/placement/placement.ts";
@@ -35,15 +34,14 @@ export interface RepairTask {
 }
 
 /**
- * A fingerprint of the reasons why copies may be missing: draining or lost bricks, and volumes
- * whose number of copies was raised. Empty if there are none. Repair walks restart when it changes.
+ * A fingerprint of the draining and lost bricks, which may leave copies missing. Empty if there are
+ * none. Repair walks restart when it changes.
  */
 export function repairCause(state: ClusterState): string {
   const leaving = Object.values(state.bricks)
     .filter((brick) => !stays(state, brick.number))
     .map((brick) => `${brick.number}${brick.status}`);
-  const widened = widenedVolumes(state).map(({ branch, copies }) => `${branch}x${copies}`);
-  return [...leaving, ...widened].join(",");
+  return leaving.join(",");
 }
 
 /**

@@ -1,3 +1,4 @@
+import { holdersMax } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { nextCountMs } from "../gc/grain-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
@@ -11,6 +12,11 @@ export const stuckRetryMs = 30_000;
 
 /** The most brick sets tracked per shard. Past that, any brick may hold a chunk's last copy. */
 const thinSetsMax = 256;
+
+/** The rank of a shard that needed no repair: after every repair pass. */
+const cleanRank = holdersMax + 1;
+
+const noneDeferred = () => ({ count: 0, blockedBytes: 0, branches: new Set<number>() });
 
 /** One shard's repair backlog. */
 class Shortage {
@@ -29,6 +35,7 @@ class Shortage {
  * The state of one shard's repair, in which two passes alternate. A scan counts the
  * under-replicated extents by the number of copies left. A repair pass then copies those with the
  * fewest. This repeats until a scan finds nothing, so the data closest to loss is repaired first.
+ * A second walk of this kind carries out the shard's raises.
  */
 export class RepairWalk extends ShardWalk {
   /** The `goal` of the last scan that found nothing to repair; empty if there was none. */
@@ -42,8 +49,8 @@ export class RepairWalk extends ShardWalk {
   /** Extents that cannot be repaired until more bricks are up, or have space. */
   #stuck = 0;
   /** The raises (raise-plan.ts) that the last scan has deferred. They do not count as short. */
-  deferred = { count: 0, blockedBytes: 0 };
-  #foundDeferred = { count: 0, blockedBytes: 0 };
+  deferred = noneDeferred();
+  #foundDeferred = noneDeferred();
   #begunMs = 0;
   /** The distinct sets of bricks that hold under-replicated chunks. */
   #thin = new Map<string, readonly BrickNumber[]>();
@@ -110,13 +117,21 @@ export class RepairWalk extends ShardWalk {
     this.repeatBy(nowMs + retryMs);
     this.cleanGoal = "";
     this.#missed += 1;
+    this.#setPass(this.livingMax);
+  }
+
+  /** Asks for another scan, while the last one stays valid. A stuck shard gets one anyway. */
+  refresh(): void {
+    if (this.#stuck === 0) this.repeatBy(Number.NEGATIVE_INFINITY);
   }
 
   /** Records that a chunk committed without the further copies that its volume is getting. */
-  noteCommittedUnraised(nowMs: number): void {
+  noteCommittedUnraised(nowMs: number, branch: number): void {
     if (this.deferred.count === 0) this.repeatBy(nowMs + retryMs);
-    this.deferred.count ||= 1;
-    this.#foundDeferred.count ||= 1;
+    for (const deferred of [this.deferred, this.#foundDeferred]) {
+      deferred.count ||= 1;
+      deferred.branches.add(branch);
+    }
   }
 
   override begin(nowMs: number): void {
@@ -124,7 +139,7 @@ export class RepairWalk extends ShardWalk {
     if (this.livingMax !== null) return;
     this.#found = new Shortage();
     this.#foundStuck = 0;
-    this.#foundDeferred = { count: 0, blockedBytes: 0 };
+    this.#foundDeferred = noneDeferred();
     this.#begunMs = nowMs;
     this.#foundThin = new Map();
     this.#foundSingle = new Set();
@@ -132,12 +147,15 @@ export class RepairWalk extends ShardWalk {
   }
 
   /** Counts an under-replicated extent that the scan found. */
-  noteShort(task: RepairTask | DeferredRaise | "stuck"): void {
+  noteShort(task: RepairTask | "stuck"): void {
     if (task === "stuck") this.#foundStuck += 1;
-    else if ("blockedBytes" in task) {
-      this.#foundDeferred.count += 1;
-      this.#foundDeferred.blockedBytes += task.blockedBytes;
-    } else this.#found.add(task, 1);
+    else this.#found.add(task, 1);
+  }
+
+  noteDeferred({ blockedBytes }: DeferredRaise, branch: number): void {
+    this.#foundDeferred.count += 1;
+    this.#foundDeferred.blockedBytes += blockedBytes;
+    this.#foundDeferred.branches.add(branch);
   }
 
   /** Records whether the repair pass completed the task. */
@@ -162,15 +180,14 @@ export class RepairWalk extends ShardWalk {
     this.#thin = this.#foundThin;
     this.singleHolders = this.#foundSingle;
     this.scannedGoal = this.goal;
+    this.cleanGoal = this.left === 0 ? this.goal : "";
     if (this.#short.extents.size > 0) {
-      // A raise that was deferred may have become possible, under the same goal.
-      this.cleanGoal = "";
       this.#setPass(Math.min(...this.#short.extents.keys()));
       this.#failed = false;
       this.repeatBy(nowMs);
       return;
     }
-    if (this.#stuck === 0 && this.#missed === 0) this.cleanGoal = this.goal;
+    if (this.left === 0) this.rank = cleanRank;
     else this.repeatBy(nowMs + stuckRetryMs);
   }
 

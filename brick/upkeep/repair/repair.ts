@@ -1,5 +1,6 @@
 import { handoffBranch, ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
+import { type BrickHealth, deferredBranchesMax } from "../../cluster/brick-reports.ts";
 import { brickOf, type ClusterState, widenedVolumes } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { areTogether } from "../../cluster/placement/failure-domain.ts";
@@ -30,7 +31,7 @@ import { addBalance } from "./balance.ts";
 import { ChunkMover } from "./chunk-mover.ts";
 import { CopyService } from "./copy-service.ts";
 import { fatalSets, lacksFragments } from "./fragment-plan.ts";
-import { isRaisedByCoder, planRedundancy, raiseRank } from "./raise-plan.ts";
+import { isBeingRaised, isRaisedByCoder, planRedundancy, raiseCause } from "./raise-plan.ts";
 import { extentsByChunk, type RepairTask, repairCause, spreadCause } from "./repair-plan.ts";
 import { copiedBytes, RepairWalk } from "./repair-walk.ts";
 
@@ -100,26 +101,43 @@ export class Repair {
   readonly #deps: RepairDeps;
   readonly #service: CopyService;
   readonly #walkOf: WalkOf<RepairWalk>;
+  /** Shards have such a walk only while the copies of some volume are raised. */
+  readonly #raiseOf: WalkOf<RepairWalk>;
   #copying = new Throughput();
   /** The rate at which rebalancing moves chunks to newly added bricks. */
   readonly #filling = new Throughput();
   /** The bytes copied so far for each draining or lost brick. */
   readonly #copied = new Map<BrickNumber, number>();
   readonly #branches = new Branches();
-  #known: { state: ClusterState; cause: string } | null = null;
+  #known: { state: ClusterState; repair: string; raise: string } | null = null;
+  /** The `raiseCause` for which the scans of repair were last refreshed. */
+  #refreshedFor = "";
 
   constructor(deps: RepairDeps) {
     this.#deps = deps;
     this.mover = new ChunkMover(deps);
     this.#walkOf = deps.walk.add("repair", {
       newWalk: () => new RepairWalk(),
-      goalOf: () => this.#cause(),
+      goalOf: () => this.#causes().repair,
       mayRun: (replica, walk) => {
         walk.noteView(replica.view?.view);
         // A scan waits as marks and the splitter do, so that a new primary reads once for all.
         return walk.livingMax !== null || isLeadConfirmed(replica);
       },
-      visit: (page) => this.#visit(page),
+      visit: (page) => this.#visit("repair", page),
+    });
+    this.#raiseOf = deps.walk.add("further copies", {
+      newWalk: () => new RepairWalk(),
+      goalOf: () => {
+        const { repair, raise } = this.#causes();
+        return raise === "" ? null : `${repair};${raise}`;
+      },
+      mayRun: (replica, walk) => {
+        walk.noteView(replica.view?.view);
+        if (!walk.isDue(deps.platform.clock.nowMs())) return false;
+        return walk.livingMax === null ? isLeadConfirmed(replica) : !this.isCopying;
+      },
+      visit: (page) => this.#visit("raise", page),
     });
     addBalance({
       ...deps,
@@ -141,6 +159,11 @@ export class Repair {
 
   onState(state: ClusterState): void {
     this.#forgetEndedMoves(state);
+    const { raise } = this.#causes();
+    if (raise === this.#refreshedFor) return;
+    this.#refreshedFor = raise;
+    // A raise that has ended changes which chunks count as thin or single.
+    for (const replica of this.#deps.map.led()) this.#walkOf(replica)!.refresh();
   }
 
   /**
@@ -149,45 +172,54 @@ export class Repair {
    */
   restoringShards(): number {
     const state = this.#deps.state();
-    if (repairCause(state) === "") return 0;
+    if (repairCause(state) === "") return this.#raisingShards().length;
     return this.pendingShards().length;
   }
 
   /** Whether a scan has found repairs that can be done now. Raises do not count. */
   get isCopying(): boolean {
-    return this.#deps.map.led().some((replica) => isRepairPass(this.#walkOf(replica)!));
+    return this.#deps.map.led().some((replica) => this.#walkOf(replica)!.livingMax !== null);
   }
 
-  /** Whether some chunks wait for the coder or for space to get their further copies. */
-  get isRaiseDeferred(): boolean {
-    return this.#deps.map.led().some((replica) => this.#walkOf(replica)!.deferred.count > 0);
+  /** Which data wait for the coder, for repair or for space to get their further copies. */
+  deferredRaises(): Pick<BrickHealth, "deferredBranches"> {
+    const walks = this.#deps.map.led().flatMap((replica) => this.#raiseOf(replica) ?? []);
+    const branches = [...new Set(walks.flatMap(({ deferred }) => [...deferred.branches]))];
+    if (branches.length === 0) return {};
+    branches.sort((a, b) => a - b);
+    return { deferredBranches: branches.length > deferredBranchesMax ? "any" : branches };
   }
 
-  /** This primary's shards that may still depend on chunks on draining or lost bricks. */
+  /** This primary's shards that may have repairs left, or raises that are not deferred. */
   pendingShards(): number[] {
-    return this.#ledWithout((walk) => walk.cleanGoal);
+    return [...new Set([...this.#ledWithout(this.#walkOf, "cleanGoal"), ...this.#raisingShards()])];
+  }
+
+  #raisingShards(): number[] {
+    return this.#causes().raise === "" ? [] : this.#ledWithout(this.#raiseOf, "cleanGoal");
   }
 
   /** This primary's shards whose walks have not reached the present goal. */
-  #ledWithout(reachedBy: (walk: RepairWalk) => string): number[] {
+  #ledWithout(walkOf: WalkOf<RepairWalk>, stage: "cleanGoal" | "scannedGoal"): number[] {
     const { map, self, state } = this.#deps;
     const reached = new Set<number>();
     for (const replica of map.replicas()) {
-      const walk = this.#walkOf(replica);
-      if (walk !== undefined && reachedBy(walk) === walk.goal) reached.add(replica.shard);
+      const walk = walkOf(replica);
+      if (walk !== undefined && walk[stage] === walk.goal) reached.add(replica.shard);
     }
     return state().shards.flatMap(({ primary }, shard) =>
       primary === self && !reached.has(shard) ? shard : [],
     );
   }
 
-  /** A fingerprint of why copies may be missing. When it changes, all shards are scanned again. */
-  #cause(): string {
+  /** Fingerprints of why copies may be missing. When one changes, its walks begin again. */
+  #causes(): { repair: string; raise: string } {
     const state = this.#deps.state();
     if (this.#known?.state !== state) {
-      this.#known = { state, cause: `${repairCause(state)};${spreadCause(state)}` };
+      const repair = `${repairCause(state)};${spreadCause(state)}`;
+      this.#known = { state, repair, raise: raiseCause(state) };
     }
-    return this.#known.cause;
+    return this.#known;
   }
 
   progress(): RepairProgress {
@@ -204,10 +236,11 @@ export class Repair {
       if (walk === undefined) continue;
       short += walk.left;
       stuck += walk.stuck;
-      blockedBytes += walk.deferred.blockedBytes;
+      const raise = this.#raiseOf(replica);
+      blockedBytes += raise?.deferred.blockedBytes ?? 0;
       for (const brick of walk.singleHolders) singleHolders.add(brick);
       for (const holders of walk.thinHolders) thin.set(holders.join(), holders);
-      for (const [brick, bytes] of walk.leftBytes) {
+      for (const [brick, bytes] of [...walk.leftBytes, ...(raise?.leftBytes ?? [])]) {
         leftBytes += bytes;
         leftOf.set(brick, (leftOf.get(brick) ?? 0) + bytes);
       }
@@ -218,7 +251,7 @@ export class Repair {
       doneBytes: this.#copied.get(brick) ?? 0,
       leftBytes: leftOf.get(brick) ?? 0,
     }));
-    const uncounted = this.#ledWithout((walk) => walk.scannedGoal).length;
+    const uncounted = this.#ledWithout(this.#walkOf, "scannedGoal").length;
     const nowMs = this.#deps.platform.clock.nowMs();
     const bytesPerSecond = this.#copying.bytesPerSecond(nowMs);
     const fillBytesPerSecond = this.#filling.bytesPerSecond(nowMs);
@@ -257,7 +290,9 @@ export class Repair {
         if (!needsRepair && !isThin) continue;
         const [walk, nowMs] = [this.#walkOf(replica)!, this.#deps.platform.clock.nowMs()];
         if (needsRepair) walk.noteCommittedShort(nowMs);
-        else if (copiesMade < copies) walk.noteCommittedUnraised(nowMs);
+        if (copiesMade < copies || (needsRepair && isBeingRaised(wanted))) {
+          this.#raiseOf(replica)?.noteCommittedUnraised(nowMs, ownBranch(record.branch));
+        }
         noteThin(walk, state, wanted, [chunk]);
       }
     }
@@ -279,43 +314,43 @@ export class Repair {
     }
   }
 
-  #visit(page: Page<RepairWalk>): Promise<boolean> {
-    const { replica, entries, walk } = page;
+  #visit(work: "repair" | "raise", page: Page<RepairWalk>): Promise<boolean> {
+    const { replica, walk } = page;
     if (walk.after === null) this.#forgetEndedMoves(this.#deps.state());
-    const tasks = this.#tasksIn(replica, entries, walk);
+    const tasks = this.#tasksIn(work, page);
     if (tasks.length > 0) {
       this.#deps.platform.trace("repair.copying", { shard: replica.shard, chunks: tasks.length });
     }
     return this.mover.move(page, tasks, {
-      urgency: isRepairPass(walk) ? "repair" : "raise",
+      urgency: work,
       moved: ({ to }, { bytes, done }) => this.#noteRepaired(walk, to, bytes, done),
     });
   }
 
   /** Plans the repair tasks for these map records. During a scan pass, it only counts them. */
   #tasksIn(
-    replica: Replica,
-    entries: readonly TableEntry[],
-    walk: RepairWalk,
+    work: "repair" | "raise",
+    { replica, entries, walk }: Page<RepairWalk>,
   ): { entry: TableEntry; to: RepairTask }[] {
     const { livingMax } = walk;
     const tasks: { entry: TableEntry; to: RepairTask }[] = [];
     const state = this.#deps.state();
     for (const entry of entries) {
       const wanted = this.#wantedOf(entry);
-      if (wanted === null) continue;
+      if (wanted === null || (work === "raise" && !isBeingRaised(wanted))) continue;
       const extents = entry.value.extents.filter(
         (extent) => hasChunk(extent) && !this.#deps.isWrittenOff(replica, formKeyOf(extent)),
       );
-      if (livingMax === null) noteThin(walk, state, wanted, extents);
+      if (livingMax === null && work === "repair") noteThin(walk, state, wanted, extents);
       const isLeft = (extent: Extent) => this.#isLeftToCoder(replica, entry, wanted, extent);
       const planned = [...extentsByChunk(extents)].flatMap((same) =>
-        planRedundancy(state, wanted, { grain: entry.grain, extents: same }, isLeft),
+        planRedundancy(work, state, wanted, { grain: entry.grain, extents: same }, isLeft),
       );
       for (const task of planned) {
-        if (livingMax === null) walk.noteShort(task);
-        else if (task !== "stuck" && "living" in task && task.living <= livingMax)
-          tasks.push({ entry, to: task });
+        if (task !== "stuck" && "blockedBytes" in task) {
+          if (livingMax === null) walk.noteDeferred(task, ownBranch(entry.branch));
+        } else if (livingMax === null) walk.noteShort(task);
+        else if (task !== "stuck" && task.living <= livingMax) tasks.push({ entry, to: task });
       }
     }
     return tasks;
@@ -348,10 +383,6 @@ export class Repair {
   }
 }
 
-function isRepairPass({ livingMax }: RepairWalk): boolean {
-  return livingMax !== null && livingMax < raiseRank;
-}
-
 /** Records the chunks that are on a single brick, too few bricks or too few failure domains. */
 function noteThin(
   walk: RepairWalk,
@@ -360,7 +391,7 @@ function noteThin(
   chunks: readonly HeldChunk[],
 ): void {
   for (const chunk of chunks) {
-    const { copies, copiesMade } = copiesFor(wanted, chunk);
+    const copies = copiesFor(wanted, chunk).copiesMade;
     if (chunk.dataFragments !== undefined) {
       for (const bricks of fatalSets(state, copies, chunk)) walk.noteThin(bricks);
       continue;
@@ -368,7 +399,7 @@ function noteThin(
     const left = chunk.holders.filter((brick) => !isGone(state, brick));
     // Skip a chunk with no copy left: the loss check reports it as lost.
     const isThin = left.length < Math.max(2, copies) || areTogether(state, left, copies);
-    if (copiesMade === 1 && left.length === 1) walk.noteSingle(left[0]!);
+    if (copies === 1 && left.length === 1) walk.noteSingle(left[0]!);
     else if (left.length > 0 && isThin) walk.noteThin(left.sort((a, b) => a - b));
   }
 }

@@ -66,3 +66,9 @@ test("with more copies than bricks, the cluster has recovered once every brick h
     isRecovered(withStats(wide, 1, { repairShort: 1, thinHolders: [holders] }));
   assert.deepEqual([isWith([1, 2]), isWith([1, 2, 3])], [false, true]);
 });
+
+test("copies that are still being made do not count for a stop", () => {
+  const disk0 = { ...well.state.volumes.disk0!, copies: 3, copiesMade: 2 };
+  const facts = withState(well, { volumes: { disk0 } });
+  assert.match(stopObstacles(facts, [2, 3]).join(), /some data of disk0 may be only on/);
+});

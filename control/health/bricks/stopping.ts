@@ -1,4 +1,8 @@
-import { isReachable, type VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import {
+  isReachable,
+  keptVolumes,
+  type VolumeRecord,
+} from "../../../brick/cluster/cluster-state.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { bricksText, counted, isAre, listText } from "../../state/counted-text.ts";
@@ -59,7 +63,8 @@ function hasOneCopy({ copies, copiesMade = copies }: VolumeRecord): boolean {
 /** Whether nothing is left to recover: the cluster survives as much as its layout allows. */
 export function isRecovered(facts: Facts): boolean {
   const { state, stats } = facts;
-  const wantedOf = replicasNow(state);
+  const made = keptVolumes(state).map(({ copies, copiesMade = copies }) => copiesMade);
+  const wantedOf = replicasNow(state, Math.max(2, ...made));
   const bricks = Object.values(state.bricks);
   // Repair never ends for data that are lost, or that want more copies than there are bricks.
   const isEverywhere = (holders: readonly BrickNumber[]) =>

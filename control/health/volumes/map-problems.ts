@@ -185,7 +185,7 @@ function uncountedCopies({ state, stats }: HealthInput): Finding[] {
     ({ status, moving }) => !moving && (status === "up" || status === "removed"),
   );
   const isShort = [...stats.values()].some(({ repairShort }) => repairShort > 0);
-  if (!isShort || !isSettled || widenedVolumes(state).length > 0) return [];
+  if (!isShort || !isSettled) return [];
   return [
     {
       code: "copies_missing",
@@ -224,7 +224,8 @@ function missingCopies(facts: HealthInput): Finding[] {
   } as const;
   if (leftBytes > 0) {
     // An operator has raised a volume's copy count, which is shown as a job, not as a problem.
-    if (widenedVolumes(state).length > 0) return [];
+    const isShort = [...stats.values()].some(({ repairShort }) => repairShort > 0);
+    if (widenedVolumes(state).length > 0 && !isShort) return [];
     return [
       {
         ...common,

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import type { BrickHealth } from "../../../brick/cluster/brick-reports.ts";
+import { deferredBranchesMax } from "../../../brick/cluster/brick-reports.ts";
 import { brokenLinksMax } from "../../../brick/cluster/broken-links.ts";
 import {
   type BrickRecord,
@@ -85,7 +86,12 @@ export const brickHealth = z.object({
   corruptChunks: counter,
   /** The number of shards that the brick leads in which lost copies are still to be rebuilt. */
   repairPending: counter,
-  isRaiseDeferred: z.literal(true).optional(),
+  deferredBranches: z
+    .array(counter)
+    .max(deferredBranchesMax)
+    .readonly()
+    .or(z.literal("any"))
+    .optional(),
   /** The number of encrypted volumes whose keys the brick lacks. */
   keysLacking: counter,
   brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),

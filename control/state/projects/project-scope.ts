@@ -165,8 +165,8 @@ function forbiddenAction(state: ClusterState, command: Scoped, scope: string): s
 }
 
 /**
- * What a project may not do while data leave a brick. Each raise of copies restarts the scans of
- * repair, and a drain waits for a volume that wants more copies than the other bricks can hold.
+ * What a project may not do while data leave a brick. A drain waits for raises of copies, and for
+ * a volume that wants more copies than the other bricks can hold.
  */
 function upkeepObstacle(before: ClusterState, after: ClusterState): string | null {
   const bricks = Object.values(before.bricks);

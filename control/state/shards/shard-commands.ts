@@ -52,13 +52,16 @@ type CommandOf<Type> = CommandIn<typeof shardCommands, Type>;
  * How many replicas each shard should have now: as many as wanted, but no more than there are
  * bricks to hold them. A `down` brick counts, because it is expected back.
  */
-export function replicasNow(state: ClusterState): (shard: number) => number {
+export function replicasNow(
+  state: ClusterState,
+  wanted = replicasWanted(state),
+): (shard: number) => number {
   let holders = 0;
   for (const brick of Object.values(state.bricks)) {
     if (isLasting(brick)) holders += 1;
   }
   const most = Math.max(1, Math.min(holders, replicasMax));
-  const usual = Math.min(replicasWanted(state), most);
+  const usual = Math.min(wanted, most);
   return (shard) => Math.min(replicasWithPins(state, shard, usual), most);
 }
 

@@ -10,6 +10,7 @@ import { isRecovered } from "../../../control/health/bricks/stopping.ts";
 import { removalRisk } from "../../../control/health/safety.ts";
 import { askAllStats } from "../../../control/node/brick-stats.ts";
 import { type SimCluster, volumeName } from "../sim-cluster.ts";
+import { isReady } from "../testing/busy-host.ts";
 import { sizeBytes, startWithProjects } from "../testing/projects.ts";
 
 /** What one tenant chooses or does must not hold up the upkeep of all. */
@@ -36,6 +37,51 @@ test("volumes with one copy, or more copies than bricks, hold up no rolling rest
   const facts = await factsOf(cluster);
   const risks = cluster.bricks.map((number) => removalRisk(facts, number)?.why);
   assert.ok(risks.includes("it has the only copy of some data"), "a pause is no loss");
+});
+
+test("raising copies again and again holds up no rolling restart", async () => {
+  const { cluster, red } = await startWithProjects({ copyBytesPerSecondMax: grainBytes });
+  await cluster.api("POST /v1/projects/{name}/set", { name: project, copiesMax: 3 });
+  await cluster.volume("restless", { project, filledGrains: 64 });
+  const raiseAgain = async () => {
+    for (const copies of [2, 3]) {
+      await red.api("POST /v1/volumes/{name}/set", { name: "restless", copies });
+    }
+  };
+  await cluster.poll(() => isReady(cluster));
+  for (const waitMs of [0, 100, 1500]) {
+    await raiseAgain();
+    await cluster.run(waitMs);
+    assert.ok(isReady(cluster), `after ${waitMs} ms`);
+    const { reasons } = await cluster.api("GET /v1/bricks/{number}/can-stop", { number: 3 });
+    assert.deepEqual(reasons, []);
+  }
+  await cluster.reboot(cluster.shard().primary);
+  await cluster.poll(() => raiseAgain().then(() => isReady(cluster)));
+  assert.equal(cluster.state.volumes.restless!.copiesMade, 2);
+});
+
+test("after a raise from one copy, no brick is said to have the only one", async () => {
+  const { cluster, red } = await startWithProjects();
+  await cluster.volume("one", { project, copies: 1, filledGrains: 4 });
+  await red.api("POST /v1/volumes/{name}/set", { name: "one", copies: 2 });
+  await cluster.until(() => cluster.state.volumes.one!.copiesMade === undefined);
+  await cluster.run(1500);
+  const facts = await factsOf(cluster);
+  for (const number of cluster.bricks) assert.equal(removalRisk(facts, number), null);
+});
+
+test("a raise that has to wait holds back only the volumes that read its data", async () => {
+  const { cluster } = await startWithProjects();
+  await cluster.disk.fill(4);
+  await cluster.volume("stuck", { project, copies: 4, filledGrains: 1 });
+  await cluster.volume("source", { project, filledGrains: 4 });
+  await cluster.api("POST /v1/volumes/{name}/clone", { name: "source", to: "clone" });
+  await cluster.submit({ type: "protectVolume", name: "clone", copies: 4 });
+  await cluster.submit({ type: "protectVolume", name: volumeName, copies: 3 });
+  await cluster.until(() => cluster.disk.record.copiesMade === undefined);
+  await cluster.run(8000);
+  assert.equal(cluster.state.volumes.clone!.copiesMade, 2);
 });
 
 test("a project cannot undo what an admin has changed so that a drain ends", async () => {
