@@ -78,6 +78,7 @@ export function mayTakeFragment(
  * The brick for each of a chunk's k+m fragments, or 0 where none can take it. Those of the present
  * `holders` that stay keep their fragments. Any other fragment i goes to the i-th brick for the
  * key, so that equal chunks share their fragments, or else to the next brick that `canTake` it.
+ * A machine without a fragment is preferred.
  * In a large cluster, all lie in the window of the bricks `near` (placement.ts).
  */
 export function fragmentBricks(
@@ -95,8 +96,14 @@ export function fragmentBricks(
   );
   const fits = (brick: BrickNumber) =>
     !holders.includes(brick) && canTake(brick) && mayTakeFragment(state, code, chosen, brick);
-  for (const at of chosen.keys()) chosen[at] ||= order.slice(at, at + 1).find(fits) ?? 0;
-  for (const at of chosen.keys()) chosen[at] ||= order.find(fits) ?? 0;
+  const [, machineOf] = domainsOf(state).levels;
+  const fitsBeside = (others: readonly BrickNumber[]) => (brick: BrickNumber) =>
+    fits(brick) && !others.some((other) => machineOf(other) === machineOf(brick));
+  const kept = [...chosen];
+  for (const at of chosen.keys())
+    chosen[at] ||= order.slice(at, at + 1).find(fitsBeside(kept)) ?? 0;
+  for (const at of chosen.keys())
+    chosen[at] ||= order.find(fitsBeside(chosen)) ?? order.find(fits) ?? 0;
   return chosen;
 }
 

@@ -374,10 +374,10 @@ function chooseCandidates(
   const heard = order.filter((brick) => mayJoin(planning, brick));
   const spacious = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
   // Add an extra replica if needed, so that this view's writes survive a failure domain's loss.
-  for (const brick of spacious) {
-    const replicas = [...staying, ...chosen];
-    if (!areTogether(state, replicas, wanted)) break;
-    if (fits(brick) && inOtherDomains(state, replicas, [brick]).length > 0) chosen.push(brick);
+  for (;;) {
+    const [apart] = inOtherDomains(state, [...staying, ...chosen], wanted, spacious.filter(fits));
+    if (apart === undefined) break;
+    chosen.push(apart);
   }
   for (const brick of [...spacious, ...heard, ...order]) {
     if (staying.length + chosen.length >= wanted) break;

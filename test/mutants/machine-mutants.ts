@@ -65,15 +65,15 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "machines: a slow machine is passed over",
       file: "brick/volume/chunks/chunk-writer.ts",
-      text: "if (!domainsOf(state).isShared) return false;",
-      instead: "if (domainsOf(state).isShared) return false;",
+      text: "if (!areTogether(state, holders, copies)) return false;",
+      instead: "if (copies > 0) return false;",
       scenario: "a write waits for a slow machine rather than put both copies on one machine",
     },
     {
       name: "machines: any brick may stand in",
       file: "control/planning/view-planner.ts",
-      text: "if (!areTogether(state, replicas, wanted)) break;",
-      instead: "if (replicas.length > 0) break;",
+      text: "if (apart === undefined) break;",
+      instead: "if (apart !== 0) break;",
       scenario: "a temporary map replica is not placed on the machine of the surviving replica",
     },
     {
@@ -133,8 +133,8 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "machines: the copy on a machine that is away counts as surplus",
       file: "brick/upkeep/gc/mark-page.ts",
-      text: "if (areTogether(state, named, copies))",
-      instead: "if (named.length === 0)",
+      text: "inOtherDomains(state, named, copies, away)",
+      instead: "[]",
       scenario: "a chunk's only copy on a second machine is never dropped as surplus",
     },
   ]),
@@ -145,6 +145,31 @@ export const machineMutants: readonly Mutant[] = [
       text: "withMachineNames(facts.state, text);",
       instead: "text;",
       scenario: "a cluster that grew machine by machine survives the loss of the first machine",
+    },
+  ]),
+  ...inFile("test/sim/rules/machines.test.ts", [
+    {
+      name: "racks: copies in one rack share a machine",
+      file: "brick/cluster/placement/failure-domain.ts",
+      text: "tiers.push(machines)",
+      instead: "tiers.push()",
+      scenario: "with fewer racks than copies, each copy gets a machine of its own",
+    },
+    {
+      name: "racks: writes insist on a draining machine",
+      file: "brick/cluster/placement/failure-domain.ts",
+      text: "< Math.min(copies, count)",
+      instead: "< copies",
+      scenario: "a drain that leaves fewer machines than copies ends while a host writes",
+    },
+  ]),
+  ...inFile("control/state/volumes/volume-codes.test.ts", [
+    {
+      name: "racks: a fragment is rebuilt beside another",
+      file: "brick/cluster/volume-codes.ts",
+      text: "order.find(fitsBeside(chosen)) ?? ",
+      instead: "",
+      scenario: "fragments that share a rack are placed and rebuilt on different machines",
     },
   ]),
 ];

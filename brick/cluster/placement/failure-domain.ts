@@ -4,11 +4,17 @@ import type { BrickRecord, ClusterState } from "../cluster-state.ts";
 /**
  * Bricks fail together by rack (any domain that the operator names) and by machine. Copies go to
  * different racks. With only one rack they go to different machines, and with only one machine to
- * different bricks.
+ * different bricks. Copies that have to share a rack go to different machines in it.
  */
 
 /** Maps a brick to the name of its failure domain. */
 export type DomainOf = (brick: BrickNumber) => string;
+
+/** A level at which copies are kept apart, and the number of its domains that hold data. */
+interface Tier {
+  readonly of: DomainOf;
+  readonly count: number;
+}
 
 interface Domains {
   /** Map a brick to its rack, its machine and itself. A machine without a rack is its own rack. */
@@ -19,6 +25,8 @@ interface Domains {
   readonly count: number;
   /** Whether some domain has several bricks. If not, counting bricks is enough. */
   readonly isShared: boolean;
+  /** The failure domains if they are shared, then the machines if those divide them further. */
+  readonly tiers: readonly Tier[];
 }
 
 /** Cached by the state's immutable `bricks` table, because every write needs it. */
@@ -55,7 +63,17 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   const lasting = bricks.filter(isLasting);
   const of = levels.find((domainOf) => countOf(lasting, domainOf) > 1) ?? levels[2];
   const isShared = countOf(members, of) < members.length;
-  return { levels, of, count: countOf(lasting, of), isShared };
+  const count = countOf(lasting, of);
+  const tiers = isShared ? [{ of, count }] : [];
+  const machines = { of: levels[1], count: countOf(lasting, levels[1]) };
+  if (count < machines.count && machines.count < lasting.length) tiers.push(machines);
+  return { levels, of, count, isShared, tiers };
+}
+
+/** The domains that each take one of so many copies: machines, if there are too few racks. */
+export function domainsFor(state: ClusterState, copies: number): DomainOf {
+  const { of, tiers } = domainsOf(state);
+  return tiers.find(({ count }) => count >= copies)?.of ?? of;
 }
 
 /** Whether the brick is a long-term data holder: up or temporarily down, and not a spare. */
@@ -72,7 +90,7 @@ export function failureDomain(number: BrickNumber, domain: string): string {
  * Goes round the failure domains: the first item of each, then the second of each, and so on. It
  * otherwise keeps the order. The items in `kept` count as taken already.
  */
-export function distinctDomainsFirst<T>(
+function distinctDomainsFirst<T>(
   order: readonly T[],
   domainOf: (item: T) => string,
   kept: readonly T[] = [],
@@ -90,36 +108,62 @@ export function distinctDomainsFirst<T>(
   return ([] as T[]).concat(...rounds);
 }
 
+/** Like `distinctDomainsFirst`. With `machineOf`, no machine comes twice before all have come. */
+export function apartFirst<T>(
+  order: readonly T[],
+  domainOf: (item: T) => string,
+  machineOf: ((item: T) => string) | undefined,
+  kept: readonly T[] = [],
+): T[] {
+  // The first pass keeps a machine's second brick from taking the turn of its rack.
+  const passes = machineOf === undefined ? [domainOf] : [machineOf, domainOf, machineOf];
+  return passes.reduce((items, of) => distinctDomainsFirst(items, of, kept), order as T[]);
+}
+
 /** Stably reorders the bricks so that those in failure domains without a copy come first. */
 export function spreadOverDomains(
   state: ClusterState,
   kept: readonly BrickNumber[],
   order: readonly BrickNumber[],
 ): BrickNumber[] {
-  return distinctDomainsFirst(order, domainsOf(state).of, kept);
+  const { of, tiers } = domainsOf(state);
+  return apartFirst(order, of, tiers[1]?.of, kept);
 }
 
 /** The number of failure domains that the bricks are in. */
-export function domainCount(state: ClusterState, bricks: readonly BrickNumber[]): number {
-  return new Set(bricks.map(domainsOf(state).of)).size;
+export function domainCount(
+  state: ClusterState,
+  bricks: readonly BrickNumber[],
+  of = domainsOf(state).of,
+): number {
+  return new Set(bricks.map(of)).size;
 }
 
-/** Whether the bricks that hold the copies span fewer failure domains than they could. */
+/** Whether the bricks that hold the copies span fewer racks or machines than they could. */
 export function areTogether(
   state: ClusterState,
   holders: readonly BrickNumber[],
   copies: number,
 ): boolean {
-  const { isShared, count } = domainsOf(state);
-  return isShared && domainCount(state, holders) < Math.min(copies, count);
+  return crowdedTiers(state, holders, copies).length > 0;
 }
 
-/** The bricks in failure domains that do not hold a copy yet. */
+function crowdedTiers(state: ClusterState, holders: readonly BrickNumber[], copies: number) {
+  return domainsOf(state).tiers.filter(
+    ({ of, count }) => domainCount(state, holders, of) < Math.min(copies, count),
+  );
+}
+
+/** The `bricks` that would part copies which `areTogether`: by rack, or else by machine. */
 export function inOtherDomains(
   state: ClusterState,
   holders: readonly BrickNumber[],
+  copies: number,
   bricks: readonly BrickNumber[],
 ): BrickNumber[] {
-  const { of } = domainsOf(state);
-  return bricks.filter((brick) => !holders.some((holder) => of(holder) === of(brick)));
+  for (const { of } of crowdedTiers(state, holders, copies)) {
+    const apart = bricks.filter((brick) => !holders.some((holder) => of(holder) === of(brick)));
+    if (apart.length > 0) return apart;
+  }
+  return [];
 }

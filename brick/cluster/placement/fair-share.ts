@@ -4,7 +4,7 @@ import {
   usedShareOf,
   widenedVolumes,
 } from "../cluster-state.ts";
-import { domainsOf } from "./failure-domain.ts";
+import { domainsFor } from "./failure-domain.ts";
 import { isLargeDomain, isLasting } from "./placement.ts";
 
 /** Rebalancing stops once a brick's used fraction is within this of the others' average. */
@@ -37,7 +37,7 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
   const lasting = all.filter(isLasting);
   const withSpace = lasting.filter(({ full }) => !full);
   if (withSpace.length >= copies) return [];
-  const { of } = domainsOf(state);
+  const of = domainsFor(state, copies);
   return withSpace.filter((brick) => {
     const domain = lasting.filter(({ number }) => of(number) === of(brick.number));
     return isBelowShare(state, brick) && !isLargeDomain(domain, lasting, copies);

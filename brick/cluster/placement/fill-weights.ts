@@ -1,6 +1,6 @@
 import type { BrickNumber } from "../../sizes.ts";
 import type { ClusterState } from "../cluster-state.ts";
-import { domainsOf } from "./failure-domain.ts";
+import { domainsFor } from "./failure-domain.ts";
 
 /** Space that new chunks may take on a brick. */
 export interface Space {
@@ -41,7 +41,7 @@ export function writableBytesOn(
   freeBytes: ReadonlyMap<BrickNumber, number>,
   copies: number,
 ): number {
-  const { of } = domainsOf(state);
+  const of = domainsFor(state, copies);
   const spaces = [...freeBytes].map(([number, bytes]) => ({ number, bytes, domain: of(number) }));
   const domains = bytesByDomain(spaces);
   const apartBytes = writableBytes([...domains.values()], copies);

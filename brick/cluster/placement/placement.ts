@@ -3,7 +3,9 @@ import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, usedShareOf } from "../cluster-state.ts";
 import { freeBytesOf, writableBytesOf } from "../space-pressure.ts";
 import {
-  distinctDomainsFirst,
+  apartFirst,
+  type DomainOf,
+  domainsFor,
   domainsOf,
   failureDomain,
   isLasting,
@@ -57,11 +59,14 @@ export class Placement {
   readonly #ring: readonly Candidate[];
   readonly #domainCount: number;
   readonly #someLast: boolean;
+  readonly #machineOf: ((candidate: Candidate) => string) | undefined;
 
   constructor(
     bricks: readonly { number: BrickNumber; weight: number; domain: string; last?: boolean }[],
     first: BrickNumber | null = null,
+    machineOf?: DomainOf,
   ) {
+    this.#machineOf = machineOf && (({ number }) => machineOf(number));
     this.#candidates = bricks.map(({ number, weight, domain, last = false }) => {
       assert(weight > 0);
       const seed = Math.imul(number, 0x9e3779b1) >>> 0;
@@ -77,11 +82,9 @@ export class Placement {
     return this.#candidates.length;
   }
 
-  /** The number of failure domains that remain if these bricks are excluded. */
-  domainsWithout(bricks: readonly BrickNumber[]): number {
-    if (bricks.length === 0) return this.#domainCount;
-    const others = this.#candidates.filter(({ number }) => !bricks.includes(number));
-    return new Set(others.map(domainOf)).size;
+  /** Its bricks except these, in no particular order. */
+  without(bricks: readonly BrickNumber[]): BrickNumber[] {
+    return this.#ring.map(numberOf).filter((number) => !bricks.includes(number));
   }
 
   /**
@@ -122,7 +125,7 @@ export class Placement {
 
   #spread(candidates: readonly Candidate[]): BrickNumber[] {
     if (this.#domainCount === candidates.length) return candidates.map(numberOf);
-    const apart = distinctDomainsFirst(candidates, domainOf);
+    const apart = apartFirst(candidates, domainOf, this.#machineOf);
     return (this.#someLast ? apart.sort(compareLastOnly) : apart).map(numberOf);
   }
 
@@ -340,13 +343,19 @@ function placementOf(
       const last = comesLast(brick);
       // Bricks that come last are a fallback, so their space does not count in the weights.
       const bytes = last ? 0 : spaceOf(brick);
-      const domain = domainsOf(state).of(brick.number);
+      const domain = domainsFor(state, copies)(brick.number);
       return { number: brick.number, domain, bytes, last };
     });
   const weights = fillWeights(bricks, copies);
+  const { of, tiers } = domainsOf(state);
   return new Placement(
-    bricks.map((brick) => ({ ...brick, weight: weights.get(brick.number)! })),
+    bricks.map((brick) => ({
+      ...brick,
+      domain: of(brick.number),
+      weight: weights.get(brick.number)!,
+    })),
     first,
+    tiers[1]?.of,
   );
 }
 

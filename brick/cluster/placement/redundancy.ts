@@ -111,8 +111,10 @@ export function compare(
   const all = [...holders, ...others.filter((brick) => !holders.includes(brick))];
   const pinned = all.filter((brick) => pins.includes(brick));
   const rest = all.filter((brick) => !pinned.includes(brick));
-  const apartCount = Math.min(copies, domainCount(state, all)) - domainCount(state, pinned);
-  const count = Math.max(copies, pinned.length + Math.max(0, apartCount));
+  const apartCounts = domainsOf(state).tiers.map(
+    ({ of }) => Math.min(copies, domainCount(state, all, of)) - domainCount(state, pinned, of),
+  );
+  const count = Math.max(copies, pinned.length + Math.max(0, ...apartCounts));
   const chosen = [...pinned, ...spreadOverDomains(state, pinned, rest)].slice(0, count);
   return {
     kept: chosen.filter((brick) => holders.includes(brick)),
@@ -136,8 +138,10 @@ export function isShort(
   if (!domainsOf(state).isShared) return false;
   const staying = holders.filter((brick) => stays(state, brick));
   if (!areTogether(state, staying, copies)) return false;
-  const isApart = (brick: BrickNumber) => inOtherDomains(state, staying, [brick]).length > 0;
-  return Object.values(state.bricks).some((brick) => takesNew(brick) && isApart(brick.number));
+  const open = Object.values(state.bricks).flatMap((brick) =>
+    takesNew(brick) ? brick.number : [],
+  );
+  return inOtherDomains(state, staying, copies, open).length > 0;
 }
 
 /** Whether the brick's copies count. One that is down does, because its chunks return with it. */

@@ -1,7 +1,7 @@
 import { assert } from "../../assert.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
-import { areTogether, inOtherDomains } from "../../cluster/placement/failure-domain.ts";
+import { inOtherDomains } from "../../cluster/placement/failure-domain.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
 import { compare } from "../../cluster/placement/redundancy.ts";
 import { holdersMax } from "../../map/table/grain.ts";
@@ -140,7 +140,7 @@ export class MarkPage {
         // A pinned brick that is down still has its copy, so keep it listed for its return.
         named.push(...away.filter((brick) => pins.has(brick)));
         // Also keep a down brick listed if it has the only copy in another failure domain.
-        if (areTogether(state, named, copies)) named.push(...inOtherDomains(state, named, away));
+        named.push(...inOtherDomains(state, named, copies, away));
         // Records that share a chunk may together need more bricks than one of them can name.
         if (named.length <= holdersMax)
           found.push({ key, holders: named, surplus: surplus.length });

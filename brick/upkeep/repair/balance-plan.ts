@@ -4,7 +4,7 @@ import {
   isReachable,
   usedShareOf,
 } from "../../cluster/cluster-state.ts";
-import { domainCount } from "../../cluster/placement/failure-domain.ts";
+import { domainCount, domainsOf } from "../../cluster/placement/failure-domain.ts";
 import { lastingPlacement } from "../../cluster/placement/placement.ts";
 import { compare, type Redundancy } from "../../cluster/placement/redundancy.ts";
 import type { Extent } from "../../map/table/grain.ts";
@@ -62,7 +62,10 @@ export function planMove(
     if (holders.includes(target) || !isRebalancing(state, target)) continue;
     for (const from of misplaced) {
       const kept = holders.filter((holder) => holder !== from);
-      if (domainCount(state, [...kept, target]) < domainCount(state, holders)) continue;
+      const isCloser = domainsOf(state).tiers.some(
+        ({ of }) => domainCount(state, [...kept, target], of) < domainCount(state, holders, of),
+      );
+      if (isCloser) continue;
       const chunkBytes = copyBytesOf(extent);
       return { key, chunkBytes, targets: [target], sources: holders, kept, full: true };
     }

@@ -1,6 +1,7 @@
 import { fragmentName } from "../../chunk/fragment.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
+import { domainsOf } from "../../cluster/placement/failure-domain.ts";
 import { takesNew } from "../../cluster/placement/placement.ts";
 import { stays } from "../../cluster/placement/redundancy.ts";
 import { type Code, fragmentBricks, mayTakeFragment, widthOf } from "../../cluster/volume-codes.ts";
@@ -74,13 +75,16 @@ export function planFragmentMoves(
   const holders = [...extent.holders];
   if (holders.length !== widthOf(code)) return [];
   const ideal = fragmentBricks(state, code, extent.key, [], () => true, holders);
+  const [, machineOf] = domainsOf(state).levels;
   return ideal.filter(isRebalancing).flatMap((target) => {
     // The choice depends on the extent alone, so records that share the chunk still share it after.
-    const index = holders.findIndex(
+    const movable = holders.filter(
       (brick, at) =>
         !ideal.includes(brick) && mayTakeFragment(state, code, holders.with(at, 0), target),
     );
-    if (index < 0) return [];
+    const from = movable.find((brick) => machineOf(brick) === machineOf(target)) ?? movable[0];
+    if (from === undefined) return [];
+    const index = holders.indexOf(from);
     holders[index] = target;
     return relocationOf(state, extent, index, target);
   });

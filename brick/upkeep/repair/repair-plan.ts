@@ -49,14 +49,17 @@ export function repairCause(state: ClusterState): string {
  * It lists each domain's bricks and, if fewer domains accept data than copies are wanted, those.
  */
 export function spreadCause(state: ClusterState): string {
-  const { of, isShared } = domainsOf(state);
+  const { tiers, isShared } = domainsOf(state);
   if (!isShared) return "";
   const lasting = Object.values(state.bricks).filter(isLasting);
-  const domains = [...Map.groupBy(lasting, ({ number }) => of(number)).values()];
-  const open = domains.filter((bricks) => bricks.some(takesNew));
-  const text = (some: typeof domains) =>
-    some.map((bricks) => bricks.map(({ number }) => number).join("+")).join();
-  return `${text(domains)};${open.length < replicasWanted(state) ? text(open) : ""}`;
+  const texts = tiers.map(({ of }) => {
+    const domains = [...Map.groupBy(lasting, ({ number }) => of(number)).values()];
+    const open = domains.filter((bricks) => bricks.some(takesNew));
+    const text = (some: typeof domains) =>
+      some.map((bricks) => bricks.map(({ number }) => number).join("+")).join();
+    return `${text(domains)};${open.length < Math.min(domains.length, replicasWanted(state)) ? text(open) : ""}`;
+  });
+  return texts.join(";");
 }
 
 /**

@@ -14,7 +14,7 @@ import {
   putsMax,
 } from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { domainCount, domainsOf, inOtherDomains } from "../../cluster/placement/failure-domain.ts";
+import { areTogether, inOtherDomains } from "../../cluster/placement/failure-domain.ts";
 import {
   localCopyPlacement,
   type Placement,
@@ -277,12 +277,10 @@ export class ChunkWriter {
    */
   #lacksDomain(storing: Storing, holders: readonly BrickNumber[]): boolean {
     const state = this.#context.state();
-    if (!domainsOf(state).isShared) return false;
-    const refused = storing.asked.flatMap((asked) =>
-      asked.state === "refused" ? asked.brick : [],
-    );
-    const open = this.#placementOf(storing).domainsWithout(refused);
-    return domainCount(state, holders) < Math.min(storing.volume().copies, open);
+    const { copies } = storing.volume();
+    if (!areTogether(state, holders, copies)) return false;
+    const open = this.#placementOf(storing).without(refusersOf(storing));
+    return inOtherDomains(state, holders, copies, open).length > 0;
   }
 
   /** The volume's pinned brick if it still has to store the chunk, or else null. */
@@ -326,7 +324,8 @@ export class ChunkWriter {
     let slow: BrickNumber | null = null;
     let order = this.#orderOf(storing);
     if (this.#lacksDomain(storing, expected)) {
-      order = inOtherDomains(this.#context.state(), expected, order);
+      const open = order.filter((brick) => !refusersOf(storing).includes(brick));
+      order = inOtherDomains(this.#context.state(), expected, storing.volume().copies, open);
     }
     for (const brick of order) {
       if (storing.stored.includes(brick)) continue;
@@ -522,4 +521,8 @@ function singleStatus(reply: CallReply): PutStatus[] | null {
 
 function batchStatuses(reply: CallReply): PutStatus[] | null {
   return reply.ok ? decodeChunkPutsReply(reply.body) : null;
+}
+
+function refusersOf({ asked }: Storing): BrickNumber[] {
+  return asked.flatMap(({ brick, state }) => (state === "refused" ? brick : []));
 }

@@ -145,3 +145,17 @@ test("a project pays (k + m) / k for each byte of a volume with a code", () => {
     ["lab", 1500],
   ]);
 });
+
+test("fragments that share a rack are placed and rebuilt on different machines", () => {
+  const state = withLayout(new TestCluster(8).state, "aabbccdd", "xxxxyyyy");
+  const code = { dataFragments: 2, copies: 3 };
+  const [, machineOf] = domainsOf(state).levels;
+  for (let seed = 0; seed < 20; seed += 1) {
+    const key = new Prng(seed).fill(Buffer.alloc(32));
+    const placed = fragmentBricks(state, code, key);
+    const rebuilt = fragmentBricks(state, code, key, placed.with(3, 0), (it) => it !== placed[3]);
+    for (const bricks of [placed, rebuilt]) {
+      assert.equal(new Set(bricks.filter(Boolean).map(machineOf)).size, 4);
+    }
+  }
+});

@@ -10,6 +10,7 @@ import { messageType } from "../../formats/message-table.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { writeUntil } from "../testing/busy-host.ts";
 import { liveExtents, protect, startForCodes, verifyAll } from "../testing/codes.ts";
 import { copiesOf } from "../testing/replication.ts";
 import { eventTexts } from "../testing/status.ts";
@@ -224,6 +225,32 @@ test("a disk that moves to another rack leaves nothing twice on its new machine"
     cluster.crash(stays, moves);
     await verifyAll(cluster);
   }
+});
+
+test("with fewer racks than copies, each copy gets a machine of its own", async () => {
+  const cluster = await begin("aabb c", { domains: [..."xxyyy"], copies: 3, shardCount: 2 });
+  await cluster.submit({ type: "setRebalance", mode: "off" });
+  await fill(cluster, 1);
+  cluster.world.network.filter = (_from, _to, { type }) => type !== messageType.chunkCopy;
+  await cluster.join();
+  await cluster.poll(async () => /copies_missing/.test((await statusOf(cluster)).told.join()));
+  cluster.lose(null);
+  const isApart = (bricks: readonly BrickNumber[]) => cluster.machines.count(bricks) === 3;
+  const areAllApart = () =>
+    liveExtents(cluster).every(({ holders }) => isApart(holders)) &&
+    cluster.state.shards.every(({ members }) => members.length === 3 && isApart(members));
+  await cluster.poll(areAllApart);
+  const { copiedBytes } = cluster;
+  await cluster.disk.fill(grains.length);
+  await cluster.run(5000);
+  assert.ok(areAllApart());
+  assert.equal(cluster.copiedBytes, copiedBytes, "new writes need no repair");
+});
+
+test("a drain that leaves fewer machines than copies ends while a host writes", async () => {
+  const cluster = await begin("aabc", { copies: 3, shardCount: 2 });
+  await cluster.submit({ type: "drainBrick", number: 4, drain: true });
+  await writeUntil(cluster, cluster.disk, () => !cluster.state.bricks[4]!.moving);
 });
 
 test("bricks report no more space than their file system has, also if they share one", async () => {
