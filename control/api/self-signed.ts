@@ -2,7 +2,7 @@ import { createHash, type KeyObject, sign } from "node:crypto";
 import { ipv6Groups } from "../../brick/rpc/ip-address.ts";
 
 /**
- * Builds a self-signed X.509 certificate (RFC 5280), for browsers on other machines. It is pure:
+ * Builds X.509 certificates (RFC 5280) that are signed by their own key. It is pure:
  * times and random bytes are arguments.
  */
 
@@ -14,7 +14,12 @@ export interface SelfSigned {
   readonly serial: Buffer;
   readonly fromMs: number;
   readonly untilMs: number;
+  /** Its place in a chain of two with one key (certificate.ts). Absent if it stands alone. */
+  readonly place?: "root" | "leaf";
 }
+
+export const rootName = "END storage cluster root";
+const serverName = "END storage cluster";
 
 /** Returns PEM text. */
 export function selfSignedCertificate(wanted: SelfSigned): string {
@@ -27,31 +32,39 @@ export function selfSignedCertificate(wanted: SelfSigned): string {
 }
 
 /** RFC 5280 §4.1, TBSCertificate. */
-function certificateBody({ keys, names, serial, fromMs, untilMs }: SelfSigned): Buffer {
+function certificateBody({ keys, names, serial, fromMs, untilMs, place }: SelfSigned): Buffer {
   const publicKey = keys.publicKey.export({ type: "spki", format: "der" });
-  const whose = sequence(set(sequence(oid.commonName, text("END storage cluster"))));
+  const nameOf = (isRoot: boolean) =>
+    sequence(set(sequence(oid.commonName, text(isRoot ? rootName : serverName))));
   return sequence(
     tagged(0xa0, integer(Buffer.from([2]))),
     integer(serial),
     sequence(oid.ecdsaWithSha256),
-    whose,
+    nameOf(place !== undefined),
     sequence(time(fromMs), time(untilMs)),
-    whose,
+    nameOf(place === "root"),
     publicKey,
-    tagged(0xa3, sequence(...extensions(names, publicKey))),
+    tagged(0xa3, sequence(...extensions(names, publicKey, place))),
   );
 }
 
 /** The extensions that browsers require of a trusted certificate (RFC 5280 §4.2.1). */
-function extensions(names: readonly string[], publicKey: Buffer): Buffer[] {
+function extensions(
+  names: readonly string[],
+  publicKey: Buffer,
+  place: SelfSigned["place"],
+): Buffer[] {
   const keyId = createHash("sha256").update(publicKey).digest().subarray(0, 20);
+  // Only a root is a CA. Trust in any other does not extend to what else its key signs.
+  const authority = place === "root" ? [yes, integer(Buffer.of(0))] : [];
   return [
-    // Not a CA, so trusting it does not extend to anything else that its key signs.
-    sequence(oid.basicConstraints, critical, octets(sequence())),
+    sequence(oid.basicConstraints, critical, octets(sequence(...authority))),
     sequence(oid.subjectKeyIdentifier, octets(octets(keyId))),
     sequence(oid.extendedKeyUsage, octets(sequence(oid.serverAuth))),
-    sequence(oid.subjectAltName, octets(sequence(...names.map(generalName)))),
-  ];
+    place === "root" && sequence(oid.keyUsage, critical, octets(keyCertSign)),
+    place === "leaf" && sequence(oid.authorityKeyIdentifier, octets(sequence(tagged(0x80, keyId)))),
+    names.length > 0 && sequence(oid.subjectAltName, octets(sequence(...names.map(generalName)))),
+  ].filter((extension) => extension !== false);
 }
 
 /** Encodes a subject alternative name: a DNS name or an IP address (RFC 5280 §4.2.1.6). */
@@ -85,7 +98,10 @@ const set = (...parts: Buffer[]) => tagged(0x31, ...parts);
 const octets = (value: Buffer) => tagged(0x04, value);
 const text = (value: string) => tagged(0x0c, Buffer.from(value, "utf8"));
 const bits = (value: Buffer) => tagged(0x03, Buffer.from([0]), value);
-const critical = tagged(0x01, Buffer.from([0xff]));
+const yes = tagged(0x01, Buffer.from([0xff]));
+const critical = yes;
+/** Bit 5 of KeyUsage, and two unused bits (RFC 5280 §4.2.1.3). */
+const keyCertSign = tagged(0x03, Buffer.from([2, 0x04]));
 
 /** Encodes a positive integer: no leading zero bytes, except one to clear the sign bit. */
 function integer(value: Buffer): Buffer {
@@ -108,6 +124,8 @@ const oid = {
   commonName: Buffer.from("0603550403", "hex"),
   basicConstraints: Buffer.from("0603551d13", "hex"),
   subjectKeyIdentifier: Buffer.from("0603551d0e", "hex"),
+  authorityKeyIdentifier: Buffer.from("0603551d23", "hex"),
+  keyUsage: Buffer.from("0603551d0f", "hex"),
   extendedKeyUsage: Buffer.from("0603551d25", "hex"),
   subjectAltName: Buffer.from("0603551d11", "hex"),
   serverAuth: Buffer.from("06082b06010505070301", "hex"),

@@ -1,12 +1,16 @@
 import assert from "node:assert/strict";
-import { generateKeyPairSync } from "node:crypto";
+import { generateKeyPairSync, X509Certificate } from "node:crypto";
+import { once } from "node:events";
 import { createServer, request as httpsRequest } from "node:https";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
-import { TLSSocket } from "node:tls";
+import { connect, TLSSocket } from "node:tls";
+import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { hangMsMax } from "../../test/harness/wait-io.ts";
 import { listenApiFront } from "./api-front-io.ts";
+import { chainFor } from "./certificate.ts";
 import { sendWithSecret } from "./client/http-client-io.ts";
+import { tokenClient } from "./client/token-client-io.ts";
 import { exporterBytes, exporterLabel, memberProof, proofHeader } from "./member-key.ts";
 import { selfSignedCertificate } from "./self-signed.ts";
 import { type Certificate, isMember } from "./tls-front-io.ts";
@@ -14,11 +18,11 @@ import { type Certificate, isMember } from "./tls-front-io.ts";
 const secret = Buffer.alloc(32, 7);
 const other = Buffer.alloc(32, 8);
 
-function makeCertificate(): Certificate {
+function makeCertificate(more: { place?: "root"; names?: string[] } = {}): Certificate {
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const times = { fromMs: Date.now() - 60_000, untilMs: Date.now() + 3_600_000 };
   const serial = Buffer.from([1]);
-  const cert = selfSignedCertificate({ keys, names: ["127.0.0.1"], serial, ...times });
+  const cert = selfSignedCertificate({ keys, names: ["127.0.0.1"], serial, ...times, ...more });
   return { cert, key: keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString() };
 }
 
@@ -142,4 +146,30 @@ test("a new certificate is served without a restart", async () => {
       assert.equal(await browse(port, () => ""), "stranger");
     },
   );
+});
+
+test("a program that has the root trusts each later leaf, and no other cluster's", async () => {
+  const { cert: ca, key } = makeCertificate({ place: "root", names: [] });
+  const state = { bricks: { 1: { apiAddress: "new.example:1" } } } as unknown as ClusterState;
+  const cert = chainFor(state, new X509Certificate(ca), key, Buffer.of(2));
+  let askedCount = 0;
+  const server = createServer({ cert, key }, (_request, reply) => {
+    askedCount += 1;
+    reply.end("{}");
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as { port: number };
+  const socket = connect({ host: "127.0.0.1", port, ca, servername: "new.example" });
+  try {
+    await once(socket, "secureConnect");
+    // The leaf lacks this address, so the client must recognise the key.
+    const addresses = [`127.0.0.1:${port}`];
+    for (const certificates of [ca, makeCertificate({ place: "root" }).cert]) {
+      await tokenClient({ addresses, token: "t", certificates })("GET /v1/certificate");
+      assert.equal(askedCount, 1);
+    }
+  } finally {
+    socket.destroy();
+    server.close().closeAllConnections();
+  }
 });

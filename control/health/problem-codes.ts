@@ -89,7 +89,7 @@ export const problemTable = {
   mirror_first_copy: ["info", "The secondary does not have all volumes of a mirror yet."],
   mirror_buffer_small: ["warning", "The kernel grants mirrors a UDP buffer of less than 4 MiB."],
   receiver_failing: ["warning", "Three notifications in a row did not reach a receiver."],
-  certificate_names: ["info", "The self-signed certificate lacks the address of a brick."],
+  certificate_names: ["info", "Your own self-signed certificate lacks the address of a brick."],
   certificate_ends: ["warning", "The certificate expires within 30 days, or is unreadable."],
 } as const satisfies Record<string, readonly [Severity, string]>;
 

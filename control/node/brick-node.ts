@@ -55,6 +55,7 @@ import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
 import type { applyEntry } from "../state/committed-entry.ts";
 import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
+import { CertificateKeeper } from "./certificate-keeper.ts";
 import type { DiskReport } from "./disk-report.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
 import { type Installation, serveRestart } from "./installed-build.ts";
@@ -421,6 +422,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     jobs,
     auditLog,
     rotation,
+    certificate: new CertificateKeeper({ ...deps, control, secrets, random }),
   };
   return { gc, heal, pins, lossCheck, services: services satisfies Record<string, Service> };
 }

@@ -31,7 +31,7 @@ export const changeMutants: readonly Mutant[] = [
     {
       name: "changes: status overlooks an address that the certificate lacks",
       file: "control/health/bricks/certificate-problems.ts",
-      text: "brickHosts(state)",
+      text: "missingHosts(certificate!, state)",
       instead: "[]",
       scenario:
         "an address that the certificate lacks is reported, with a command that keeps its names",
@@ -115,6 +115,15 @@ export const changeMutants: readonly Mutant[] = [
       text: "version === superblockVersion",
       instead: "version <= superblockVersion",
       scenario: "a store written by an older or a newer build is neither opened nor changed",
+    },
+  ]),
+  ...inFile("test/sim/rules/machines.test.ts", [
+    {
+      name: "changes: the certificate keeps its first addresses",
+      file: "control/node/certificate-keeper.ts",
+      text: " ${brickHosts(state)}",
+      instead: "",
+      scenario: "the certificate gets the address of a new brick, and programs keep their file",
     },
   ]),
 ];

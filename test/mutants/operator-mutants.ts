@@ -134,7 +134,7 @@ export const operatorMutants: readonly Mutant[] = [
     {
       name: "operator: a certificate without names ends in a stack trace",
       file: "control/api/accounts/certificates.ts",
-      text: 'names.length > 0 ? names : ["localhost"]',
+      text: 'names.length > 0 ? more : ["localhost"]',
       instead: "names",
       scenario: "a certificate is made for bricks that have only loopback addresses",
     },

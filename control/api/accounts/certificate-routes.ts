@@ -2,6 +2,7 @@ import { z } from "zod";
 import { certificateCharactersMax } from "../../state/accounts/account-schema.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
+import { hostName } from "../certificate.ts";
 import { certificate } from "../resources/cluster-resources.ts";
 import {
   currentCertificate,
@@ -11,10 +12,6 @@ import {
 } from "./certificates.ts";
 
 const pem = z.string().max(certificateCharactersMax);
-const hostName = z.string().refine((name) => {
-  if (/^[\d.]+$/.test(name)) return z.ipv4().safeParse(name).success;
-  return /^[\w-]{1,63}(?:\.[\w-]{1,63})*$/.test(name) || z.ipv6().safeParse(name).success;
-}, "is not a host name or an address");
 
 export const certificateRoutes = {
   "GET /v1/certificate": route({

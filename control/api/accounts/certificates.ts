@@ -1,7 +1,7 @@
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { pemCertificates } from "../../state/accounts/account-schema.ts";
 import type { Admin } from "../admin/admin.ts";
-import { brickHosts, namesOf, readCertificate } from "../certificate.ts";
+import { brickHosts, chainFor, namesOf, ownRootOf, readCertificate } from "../certificate.ts";
 import type { Certificate } from "../resources/cluster-resources.ts";
 import { timeOf } from "../resources/fields.ts";
 import { sealCertificateKey, sealIvBytes } from "../secret-seal.ts";
@@ -22,29 +22,32 @@ export function certificateView(chain: string | null): Certificate | null {
   const certificate = chain === null ? null : readCertificate(chain);
   if (certificate === null) return null;
   const { validToDate, fingerprint256 } = certificate;
+  const root = ownRootOf(chain!);
   return {
     names: namesOf(certificate),
     validUntil: timeOf(validToDate.getTime()),
     fingerprint: fingerprint256,
-    selfSigned: certificate.checkIssued(certificate),
-    pem: certificate.toString(),
+    selfSigned: root !== null || certificate.checkIssued(certificate),
+    pem: (root ?? certificate).toString(),
   };
 }
 
 /** Creates and installs a self-signed certificate for the bricks' addresses and `more` names. */
 export function makeCertificate(admin: Admin, more: readonly string[]): Promise<Certificate> {
-  const names = [...new Set([...brickHosts(admin.state), ...more])];
+  const names = [...brickHosts(admin.state), ...more];
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const nowMs = admin.wallMs();
-  const chain = selfSignedCertificate({
+  const root = selfSignedCertificate({
+    place: "root",
     keys,
-    names: names.length > 0 ? names : ["localhost"],
+    names: names.length > 0 ? more : ["localhost"],
     serial: admin.deps.random(16),
     // Start the validity a day early, in case a browser's clock is slow.
     fromMs: nowMs - dayMs,
     untilMs: nowMs + validDays * dayMs,
   });
   const key = keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+  const chain = chainFor(admin.state, readCertificate(root)!, key, admin.deps.random(16));
   return useCertificate(admin, { chain, key });
 }
 

@@ -18,7 +18,7 @@ export interface TokenCredentials {
   readonly addresses: readonly string[];
   readonly token: string;
   /**
-   * In PEM: the cluster's own certificate, which is trusted at any address, or those of the
+   * In PEM: the cluster's own certificate, whose key is trusted at any address, or those of the
    * authorities that may vouch for an address.
    */
   readonly certificates: string;
@@ -33,9 +33,13 @@ const idleMsMax = 3000;
 
 export function tokenClient({ addresses, token, certificates }: TokenCredentials): Api {
   const agent = new Agent({ keepAlive: true, timeout: idleMsMax, maxCachedSessions: 0 });
-  const pinned = new X509Certificate(certificates).fingerprint256;
+  const pinned = new X509Certificate(certificates).publicKey;
+  const hasPinnedKey = (socket: TLSSocket) => {
+    const { raw } = socket.getPeerCertificate();
+    return raw !== undefined && new X509Certificate(raw).publicKey.equals(pinned);
+  };
   const check = (socket: TLSSocket) =>
-    socket.authorized || socket.getPeerCertificate().fingerprint256 === pinned
+    socket.authorized || hasPinnedKey(socket)
       ? { authorization: `Bearer ${token}` }
       : new NotMemberError(`its certificate is not trusted (${socket.authorizationError})`);
   const avoidedUntilMs = new Map<string, number>();

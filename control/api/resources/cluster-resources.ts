@@ -472,7 +472,7 @@ export const certificate = z
     validUntil: time,
     fingerprint: about(z.string(), "SHA-256, as browsers show it"),
     selfSigned: about(z.boolean(), "browsers warn about it until you tell them to trust it"),
-    pem: about(z.string(), "the certificate as PEM text, without its key"),
+    pem: about(z.string(), "what programs should trust, as PEM text without a key"),
   })
   .meta({ id: "Certificate" });
 export type Certificate = z.infer<typeof certificate>;

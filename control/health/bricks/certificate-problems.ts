@@ -1,12 +1,10 @@
 import type { X509Certificate } from "node:crypto";
-import { z } from "zod";
-import { brickHosts, namesOf, readCertificate } from "../../api/certificate.ts";
+import { isAddress, missingHosts, namesOf, readCertificate } from "../../api/certificate.ts";
 import { listText } from "../../state/counted-text.ts";
 import type { Finding, HealthInput } from "../health-input.ts";
 
 /** The warning begins this long before the certificate expires. */
 export const certificateWarnMs = 30 * 24 * 3_600_000;
-const ipAddress = z.union([z.ipv4(), z.ipv6()]);
 
 /** Reports a dashboard certificate that is unreadable, expires soon, or lacks an address. */
 export function certificateProblems({ state, wallMs }: HealthInput): Finding[] {
@@ -14,7 +12,8 @@ export function certificateProblems({ state, wallMs }: HealthInput): Finding[] {
   const certificate = readCertificate(state.certificate.chain);
   const ends = certificate?.validToDate;
   const leftMs = ends === undefined ? 0 : ends.getTime() - wallMs;
-  if (leftMs > certificateWarnMs) return missingNames(certificate!, brickHosts(state));
+  if (leftMs > certificateWarnMs)
+    return missingNames(certificate!, missingHosts(certificate!, state));
   const when = `${leftMs > 0 ? "expires" : "expired"} on ${ends?.toISOString().slice(0, 10)}`;
   return [
     {
@@ -29,12 +28,11 @@ export function certificateProblems({ state, wallMs }: HealthInput): Finding[] {
   ];
 }
 
-/** An authority's certificate is not judged: it is for names that END does not know. */
-function missingNames(certificate: X509Certificate, hosts: readonly string[]): Finding[] {
-  const isAddress = (host: string) => ipAddress.safeParse(host).success;
-  const missing = [...new Set(hosts)].filter(
-    (host) => !(isAddress(host) ? certificate.checkIP(host) : certificate.checkHost(host)),
-  );
+/**
+ * Judges only an operator's self-signed certificate. The cluster's own follows the bricks, and an
+ * authority's is for names that END does not know.
+ */
+function missingNames(certificate: X509Certificate, missing: readonly string[]): Finding[] {
   if (missing.length === 0 || !certificate.checkIssued(certificate)) return [];
   const kept = namesOf(certificate).filter((name) => !isAddress(name));
   const command = ["endisk certificate make", ...kept].join(" --name ");

@@ -92,6 +92,8 @@ export const accountCommands = {
   setCertificate: plainCommand(setCertificate, {
     chain: z.string().max(certificateCharactersMax),
     sealedKey,
+    /** The sealed key of the certificate that must still be in use. */
+    replaces: sealedKey.optional(),
   }),
 };
 type CommandOf<Type> = CommandIn<typeof accountCommands, Type>;
@@ -258,9 +260,12 @@ function removeApiToken(state: ClusterState, { name }: CommandOf<"removeApiToken
 
 function setCertificate(
   state: ClusterState,
-  { chain, sealedKey }: CommandOf<"setCertificate">,
+  { chain, sealedKey, replaces }: CommandOf<"setCertificate">,
 ): Applied {
   if (isSealedBefore(state, sealedKey)) return refuseOldSeal(state);
+  if (replaces !== undefined && replaces !== state.certificate?.sealedKey) {
+    return refuse(state, "stale", "the certificate has been replaced meanwhile");
+  }
   return done({ ...state, certificate: { chain, sealedKey } });
 }
 

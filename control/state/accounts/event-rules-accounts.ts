@@ -16,7 +16,9 @@ export function accountEvents(
   command: Command,
 ): EventDraft[] {
   if (command.type === "setCertificate" && before.certificate !== after.certificate) {
-    const text = "a new TLS certificate is installed for browsers";
+    const text = command.replaces
+      ? "the TLS certificate now has the present addresses of all bricks"
+      : "a new TLS certificate is installed for browsers";
     return [{ severity: "info", kind: "certificate_set", subject: "cluster", text }];
   }
   const tables = ["accounts", "joinTokens", "attachTokens"] as const;

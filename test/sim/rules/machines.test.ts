@@ -4,8 +4,10 @@ import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
 import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
 import { type BrickNumber, GiB, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";
+import { brickHosts } from "../../../control/api/certificate.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { bricksText } from "../../../tools/endisk/commands/status.ts";
+import { certificateOf } from "../../../tools/endisk/server/http-front.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
@@ -251,6 +253,23 @@ test("a drain that leaves fewer machines than copies ends while a host writes", 
   const cluster = await begin("aabc", { copies: 3, shardCount: 2 });
   await cluster.submit({ type: "drainBrick", number: 4, drain: true });
   await writeUntil(cluster, cluster.disk, () => !cluster.state.bricks[4]!.moving);
+});
+
+test("the certificate gets the address of a new brick, and programs keep their file", async () => {
+  const cluster = await begin("abc d");
+  const before = await cluster.api("POST /v1/certificate/make", { names: ["san.example"] });
+  const old = cluster.state.certificate!;
+  await cluster.join();
+  await cluster.run(3000);
+  const after = await cluster.api("GET /v1/certificate");
+  assert.deepEqual(after.names, [...brickHosts(cluster.state), "san.example"]);
+  assert.deepEqual([after.names.length, after.pem, after.selfSigned], [5, before.pem, true]);
+  assert.equal(certificateOf(cluster.node(4))()?.cert, cluster.state.certificate!.chain);
+  assert.doesNotMatch((await statusOf(cluster)).told.join(), /certificate/);
+  const late = cluster
+    .node(1)
+    .control.submit({ type: "setCertificate", ...old, replaces: old.sealedKey });
+  assert.equal((await cluster.world.complete(late)).ok, false);
 });
 
 test("bricks report no more space than their file system has, also if they share one", async () => {

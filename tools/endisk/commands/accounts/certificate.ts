@@ -13,7 +13,7 @@ export function addCertificate(endisk: Command): void {
     .description("Manage the certificate that all bricks show to browsers");
 
   withClusterOptions(certificate.command("show").description("Show the certificate"))
-    .option("--pem", "print the certificate itself, for programs that are to trust it")
+    .option("--pem", "print the certificate that programs are to trust")
     .action((options: AdminOptions & { pem?: boolean }) =>
       askAndPrint(options, "GET /v1/certificate", {}, (shown) =>
         options.pem === true ? shown.pem.trimEnd() : certificateText(shown),
