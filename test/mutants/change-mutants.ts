@@ -121,8 +121,8 @@ export const changeMutants: readonly Mutant[] = [
     {
       name: "changes: the certificate keeps its first addresses",
       file: "control/node/certificate-keeper.ts",
-      text: " ${brickHosts(state)}",
-      instead: "",
+      text: "brickHosts(state)",
+      instead: "0",
       scenario: "the certificate gets the address of a new brick, and programs keep their file",
     },
   ]),

@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import type { BrickHealth } from "../../../brick/cluster/brick-reports.ts";
-import { deferredBranchesMax } from "../../../brick/cluster/brick-reports.ts";
+import { type BrickHealth, deferredBranchesMax } from "../../../brick/cluster/brick-reports.ts";
 import { brokenLinksMax } from "../../../brick/cluster/broken-links.ts";
 import {
   type BrickRecord,
@@ -51,6 +50,7 @@ export const noHealth: BrickHealth = {
   isStarved: false,
 };
 const brickNumberMax = 65_535;
+const branchList = z.array(counter).max(deferredBranchesMax).readonly();
 
 /** What a brick reports about itself. */
 export const brickFacts = {
@@ -86,12 +86,7 @@ export const brickHealth = z.object({
   corruptChunks: counter,
   /** The number of shards that the brick leads in which lost copies are still to be rebuilt. */
   repairPending: counter,
-  deferredBranches: z
-    .array(counter)
-    .max(deferredBranchesMax)
-    .readonly()
-    .or(z.literal("any"))
-    .optional(),
+  deferredBranches: branchList.or(z.literal("any")).optional(),
   /** The number of encrypted volumes whose keys the brick lacks. */
   keysLacking: counter,
   brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),

@@ -76,7 +76,7 @@ test("a raise that has to wait holds back only the volumes that read its data", 
   await cluster.disk.fill(4);
   await cluster.volume("stuck", { project, copies: 4, filledGrains: 1 });
   await cluster.volume("source", { project, filledGrains: 4 });
-  await cluster.api("POST /v1/volumes/{name}/clone", { name: "source", to: "clone" });
+  await cluster.api("POST /v1/volumes/{name}/clone", { name: "source", as: "clone" });
   await cluster.submit({ type: "protectVolume", name: "clone", copies: 4 });
   await cluster.submit({ type: "protectVolume", name: volumeName, copies: 3 });
   await cluster.until(() => cluster.disk.record.copiesMade === undefined);
