@@ -22,8 +22,8 @@ export const codeRuleMutants: readonly Mutant[] = [
     {
       name: "status calls fragments safe where only copies would be",
       file: "control/health/safety.ts",
-      text: "Math.min(2, volume.copies)",
-      instead: "volume.copies",
+      text: "Math.min(2, copies)",
+      instead: "copies",
       scenario:
         "data in 4+2 are not called safe without bricks of two machines that three copies survive",
     },

@@ -71,4 +71,5 @@ test("copies that are still being made do not count for a stop", () => {
   const disk0 = { ...well.state.volumes.disk0!, copies: 3, copiesMade: 2 };
   const facts = withState(well, { volumes: { disk0 } });
   assert.match(stopObstacles(facts, [2, 3]).join(), /some data of disk0 may be only on/);
+  assert.ok(isRecovered(facts), "the map need not have its third replicas yet");
 });

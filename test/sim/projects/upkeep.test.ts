@@ -41,13 +41,16 @@ test("volumes with one copy, or more copies than bricks, hold up no rolling rest
 
 test("raising copies again and again holds up no rolling restart", async () => {
   const { cluster, red } = await startWithProjects({ copyBytesPerSecondMax: grainBytes });
-  await cluster.api("POST /v1/projects/{name}/set", { name: project, copiesMax: 3 });
+  // Unless an admin allows more, a project gets only as many copies as another volume has.
+  await cluster.volume("widest", { copies: 3 });
   await cluster.volume("restless", { project, filledGrains: 64 });
   const raiseAgain = async () => {
     for (const copies of [2, 3]) {
       await red.api("POST /v1/volumes/{name}/set", { name: "restless", copies });
     }
   };
+  await cluster.settled();
+  await cluster.run(3000);
   await cluster.poll(() => isReady(cluster));
   for (const waitMs of [0, 100, 1500]) {
     await raiseAgain();
