@@ -143,8 +143,8 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     {
       name: "coding: status takes fragments for copies in as many failure domains",
       file: "control/health/safety.ts",
-      text: "mayHaveFragments(facts, volume) ? Math.min(2, volume.copies) : volume.copies",
-      instead: "volume.copies",
+      text: "mayHaveFragments(facts, volume) ? Math.min(2, copies) : copies",
+      instead: "copies",
       scenario: "status does not call coded data safe while m + 1 bricks of two domains are down",
     },
   ]),
