@@ -34,9 +34,17 @@ export function addressText({ host, port }: Address): string {
  * brick can listen there, but no other machine can reach it by that name.
  */
 export function isWildcard(host: string): boolean {
+  return ["0.0.0.0", "[::]", "[::ffff:0:0]"].includes(canonicalHost(host));
+}
+
+/** Whether both spell one name or address, as "fd00::1" and "FD00:0::1" do. */
+export function isSameHost(a: string, b: string): boolean {
+  return canonicalHost(a) === canonicalHost(b);
+}
+
+function canonicalHost(host: string): string {
   const url = `http://${host.includes(":") ? `[${host}]` : host}`;
-  if (!URL.canParse(url)) return false;
-  return ["0.0.0.0", "[::]", "[::ffff:0:0]"].includes(new URL(url).hostname);
+  return URL.canParse(url) ? new URL(url).hostname : host;
 }
 
 /** Replaces a wildcard host with `host`; returns other addresses unchanged. */

@@ -212,6 +212,20 @@ test("a change goes to the next brick only if the first has certainly done nothi
   );
 });
 
+test("a change whose first read finds no quorum has done nothing, and goes to the next brick", async () => {
+  await withServer((first, failing) =>
+    withServer(async (second, other) => {
+      assert.ok((await clientOf(second)("POST /v1/volumes", disk1)).ok);
+      failing.hasQuorum = false;
+      failing.node.control.leaseValid = () => true;
+      const api = apiClient({ addresses: [first, second], secret });
+      const reply = await api("POST /v1/volumes/{name}/set", { name: "disk1", compress: true });
+      assert.ok(reply.ok, JSON.stringify(reply));
+      assert.deepEqual([failing.submitted.length, other.submitted.length], [0, 2]);
+    }),
+  );
+});
+
 test("a no-quorum error is passed on without the client's own connection errors added", async () => {
   await withServer(async (address, stub) => {
     stub.hasQuorum = false;

@@ -191,8 +191,3 @@ export const volumeSelector = z.strictObject({
   label: labelCondition.optional().describe("KEY=VALUE, or KEY for any value"),
   exceptLabel: labelCondition.optional().describe("leaves out the volumes with this label"),
 });
-
-/** Whether an import or export has named this volume or snapshot, by the first digits of its id. */
-export function isTransferName(name: string, id: string): boolean {
-  return /(?:^|\.)(?:im|ex)port-([0-9a-f]{8})$/.exec(name)?.[1] === id.slice(0, 8);
-}

@@ -18,6 +18,24 @@ export const changeMutants: readonly Mutant[] = [
       scenario: "a disk that comes to a machine takes its rack, unless it was given a new one",
     },
   ]),
+  ...inFile("tools/endisk/doctor/brick-checks.test.ts", [
+    {
+      name: "changes: doctor overlooks too large a capacity",
+      file: "tools/endisk/doctor/brick-checks.ts",
+      text: "givenBytes > thereBytes",
+      instead: "false",
+      scenario: "the capacities of all bricks in a file system are compared with its space",
+    },
+  ]),
+  ...inFile("tools/endisk/options-take-effect.slow.test.ts", [
+    {
+      name: "changes: setup creates a cluster silently",
+      file: "tools/endisk/commands/bricks/setup-machine.ts",
+      text: "if (invitation === null) sayLine",
+      instead: "if (false) sayLine",
+      scenario: "setup says so when it creates a cluster",
+    },
+  ]),
   ...inFile("control/health/bricks/domain-problems.test.ts", [
     {
       name: "changes: status overlooks two racks on one machine",
@@ -62,6 +80,13 @@ export const changeMutants: readonly Mutant[] = [
   ]),
   ...inFile("tools/endisk/setup/changes.test.ts", [
     {
+      name: "changes: setup compares addresses as text",
+      file: "brick/rpc/address.ts",
+      text: "canonicalHost(a) === canonicalHost(b)",
+      instead: "a === b",
+      scenario: "another spelling of a size or an address is no change",
+    },
+    {
       name: "changes: setup ignores --address for an old brick",
       file: "tools/endisk/setup/changes-io.ts",
       text: "wishes.address ?? ",
@@ -84,6 +109,13 @@ export const changeMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("test/real/hostile-folders.test.ts", [
+    {
+      name: "changes: a FIFO passes for a file",
+      file: "brick/platform/linux/plain-file-io.ts",
+      text: "fs.fstatSync(file).isFile()",
+      instead: "true",
+      scenario: "no file of a folder is opened through a link, as a FIFO, or read at any size",
+    },
     {
       name: "changes: links in a brick's folder are followed",
       file: "brick/platform/linux/plain-file-io.ts",

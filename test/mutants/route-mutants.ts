@@ -26,6 +26,25 @@ export const routeMutants: readonly Mutant[] = [
         "no route takes a disk from a host at any site unasked, or ends a protection silently",
     },
   ]),
+  ...inFile("tools/linux/attach/attach-volume.test.ts", [
+    {
+      name: "routes: an attach token cuts off local hosts",
+      file: "control/api/hosts/attaching.ts",
+      text: "await checkLoopbackUse(node, volume, command);",
+      instead: "",
+      scenario: "a token takes a volume from no host that uses it at a loopback portal",
+    },
+  ]),
+  ...inFile("control/api/api.test.ts", [
+    {
+      name: "routes: a failed first read counts as a change",
+      file: "control/api/http/dispatch.ts",
+      text: "[admin.lastRead]",
+      instead: "[null]",
+      scenario:
+        "a change whose first read finds no quorum has done nothing, and goes to the next brick",
+    },
+  ]),
   ...inFile("test/sim/api/route-fields.test.ts", [
     {
       name: "routes: a field that needs another one is ignored",

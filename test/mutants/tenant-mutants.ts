@@ -67,6 +67,15 @@ export const tenantMutants: readonly Mutant[] = [
       scenario: "a project that renames its volumes in use makes END forget only its own hosts",
     },
   ]),
+  ...inFile("tools/endisk/commands/bricks/upgrade-plan.test.ts", [
+    {
+      name: "tenants: a rename holds up an upgrade",
+      file: "tools/endisk/commands/bricks/upgrade-plan.ts",
+      text: '"protection_moved",',
+      instead: "",
+      scenario: "what a tenant or a paired site can cause does not hold an upgrade up",
+    },
+  ]),
   ...inFile("control/state/projects/project-scope.slow.test.ts", [
     {
       name: "tenants: a grant crosses projects unasked",
@@ -94,6 +103,13 @@ export const tenantMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("control/state/volumes/key-commands.test.ts", [
+    {
+      name: "tenants: key numbers end at 16 bits",
+      file: "brick/crypt/key-file.ts",
+      text: "Number.MAX_SAFE_INTEGER",
+      instead: "65_535",
+      scenario: "key numbers go beyond 16 bits, and skip the short domains of keys that exist",
+    },
     {
       name: "tenants: two keys have one short domain",
       file: "control/state/volumes/key-commands.ts",
@@ -130,6 +146,13 @@ export const tenantMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("control/health/bricks/stopping.test.ts", [
+    {
+      name: "tenants: an empty volume with one copy blocks a stop",
+      file: "control/health/bricks/stopping.ts",
+      text: "!hasOneCopy(volume)",
+      instead: "volume",
+      scenario: "a volume with one copy is named, and keeps no brick from stopping",
+    },
     {
       name: "tenants: --allow-pause accepts every obstacle",
       file: "control/health/bricks/stopping.ts",

@@ -53,7 +53,39 @@ export const transferMutants: readonly Mutant[] = [
       scenario: "a download is checked like a file, and its failure has the reason but no secret",
     },
   ]),
+  ...inFile("test/operators/block-devices.test.ts", [
+    {
+      name: "transfer: a mounted device counts as unused",
+      file: "tools/endisk/transfer/local-disk-io.ts",
+      text: "[...mounts, ...openers(",
+      instead: "[...openers(",
+      scenario: "a mounted device or image is not imported, unless it is read-only",
+    },
+    {
+      name: "transfer: a partition of a running guest counts as unused",
+      file: "tools/endisk/transfer/local-disk-io.ts",
+      text: "[wholeDiskOf(entry), ",
+      instead: "[",
+      scenario: "a partition is in use while a guest has its whole disk",
+    },
+  ]),
+  ...inFile("test/sim/mirrors/resync.test.ts", [
+    {
+      name: "transfer: an export of old data has the present time",
+      file: "control/api/snapshots/point-in-time.ts",
+      text: 'mirrorOf(state, uuid)?.recovery ?? ""',
+      instead: '""',
+      scenario: "a clone during a resync, as for an export, has the time of the recovery snapshot",
+    },
+  ]),
   ...inFile("tools/endisk/transfer/destination.real.test.ts", [
+    {
+      name: "transfer: a mistyped device becomes a file",
+      file: "tools/endisk/transfer/destination-io.ts",
+      text: 'if (kind === "new") checkFolderOf(file);',
+      instead: "",
+      scenario: "a device that does not exist is not taken for a new file",
+    },
     {
       name: "transfer: a file in use is replaced",
       file: "tools/endisk/transfer/destination-io.ts",

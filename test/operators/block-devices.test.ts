@@ -5,7 +5,7 @@ import { after, before, type TestContext, test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
 import { runClient, runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { run, runTool, type ToolResult } from "../harness/run-tool-io.ts";
+import { run, runTool, startTool, type ToolResult } from "../harness/run-tool-io.ts";
 import { waysOut } from "../harness/ways-out-io.ts";
 
 /** Imports from real block devices, and writes to them. Loop devices and mounts need root. */
@@ -18,7 +18,7 @@ after(() => cluster.dispose());
 /** A device full of old data. */
 async function newDevice(t: TestContext, name: string, sizeBytes: number, sectorBytes = 512) {
   fs.writeFileSync(at(name), Buffer.alloc(sizeBytes, 9));
-  const device = (await run("losetup", "-f", "--show", "-b", `${sectorBytes}`, at(name))).trim();
+  const device = (await run("losetup", "-fP", "--show", "-b", `${sectorBytes}`, at(name))).trim();
   t.after(() => runTool("umount", [device]).then(() => run("losetup", "-d", device)));
   return device;
 }
@@ -48,6 +48,15 @@ test("a mounted device or image is not imported, unless it is read-only", async 
   await run("umount", device);
   await using _claim = await fs.promises.open(device, fs.constants.O_EXCL);
   assertSaid(await importAs("b", device), 7, /the kernel holds it/);
+});
+
+test("a partition is in use while a guest has its whole disk", async (t) => {
+  const device = await newDevice(t, "guest", 4 * MiB);
+  await run("addpart", device, "1", "2048", "2048");
+  const guest = startTool("sh", ["-c", 'exec 3<>"$0"; echo open; exec sleep 600', device]);
+  t.after(() => guest.process.kill());
+  await guest.untilSaid(/open/);
+  assertSaid(await importAs("part", `${device}p1`), 7, /is in use: process \d+/);
 });
 
 test("a device that holds an image is not taken for raw", async (t) => {

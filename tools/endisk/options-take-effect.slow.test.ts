@@ -7,7 +7,6 @@ import { after, mock, test } from "node:test";
 import timers from "node:timers/promises";
 import type { Command, Option } from "commander";
 import { z } from "zod";
-import { routes } from "../../control/api/http/routes.ts";
 import { loopbackCertificate } from "../../control/notify/testing/receivers-io.ts";
 
 /**
@@ -31,6 +30,8 @@ const recorded =
   };
 const stopped = recorded(stop);
 const returning = (value: unknown) => recorded(async () => value);
+const nothing = () => {};
+const passedOn: StandIn = (...args) => args;
 const backup = { backup: "", digest: "", volume: "", takenMs: 0, lockedUntilMs: 0 };
 
 /** By file, the functions that are replaced. */
@@ -56,19 +57,56 @@ const standIns: Record<string, Record<string, StandIn>> = {
   "rescue/rescue.ts": { list: stopped, copy: stopped, serve: stopped },
   "commands/bricks/brick.ts": { runBrick: stopped },
   "commands/bricks/up.ts": { up: stopped },
-  "server/pid-file-io.ts": { takePidFile: () => {} },
+  "server/pid-file-io.ts": { takePidFile: () => ({ release: nothing }) },
   "backup-server/server-process-io.ts": { openBackupServer: stopped },
   "doctor/examine-io.ts": { examine: returning([]), foldersToExamine: () => [] },
   "disk-health/health-file-io.ts": { writeHealthFile: returning(null) },
   "commands/bricks/disk-health.ts": { devicesOf: () => [] },
   "commands/hosts/attach.ts": { thisHost: () => {} },
-  "attach/attach-volume-io.ts": { detachVolume: returning(true) },
+  "attach/attach-volume-io.ts": {
+    detachVolume: returning(true),
+    attachVolume: async ({ from, findCluster, getToken }) =>
+      returning({ portals: [] })(from.length > 0 ? from : findCluster(), await getToken()),
+  },
+  "api/attach-protocol.ts": { parseAttachToken: passedOn },
+  "client/find-cluster-io.ts": {
+    bricksHere: () => ["a"],
+    findCluster: ({ data, api }) => ({ addresses: [`${data} ${api}`] }),
+  },
+  "report/report-io.ts": {
+    writeReport: (file, { data, api }) => returning({ missing: [], contents: [] })(file, data, api),
+  },
+  "server/machine-needs-io.ts": { requireMachine: nothing },
+  "data-folder/brick-identity-io.ts": {
+    establishIdentity: returning({ identity: {} }),
+    readJoinToken: passedOn,
+  },
+  "api/join-token.ts": { parseJoinToken: passedOn },
+  "setup/service-io.ts": { requirePackage: nothing, installBrick: stopped },
+  "setup/folders-io.ts": {
+    checkedFolders: () => ["a"],
+    requireReachable: nothing,
+    claimFolder: nothing,
+  },
+  "setup/wishes.ts": { refuseOverridden: nothing },
+  "setup/addresses-io.ts": { isFree: () => true, requireOpenPorts: nothing },
+  "commands/bricks/setup-machine.ts": {
+    otherBricks: () => [],
+    findOwnHost: () => "10.0.0.9",
+    requireFitMachine: nothing,
+    requireCapacity: nothing,
+  },
+  "csi/server-io.ts": { serve: stopped },
+  "csi/identity.ts": { identityOffer: passedOn },
+  "controller/credentials-io.ts": { clusterAt: passedOn },
+  "controller/controller.ts": { controllerOffers: passedOn },
+  "node/node-state-io.ts": { openNode: passedOn },
+  "node/node-plugin.ts": { startNodePlugin: passedOn },
 };
 
-/** These act on the machine while they read their options, so tests of real processes hold them. */
-const notRun = ["setup", "init", "attach", "report", "csi controller", "csi node"];
-/** The other commands without a route. A new one needs a stand-in before it may run here. */
+/** The commands without a route. A new one needs a stand-in before it may run here. */
 const local = ["up", "brick", "doctor", "disk-health", "rescue", "detach", "backup-server open"];
+local.push("setup", "init", "report", "csi controller", "csi node");
 
 /** Two valid values that are no defaults: by command and option, by option, or by placeholder. */
 const values: Record<string, string> = {
@@ -79,6 +117,11 @@ const values: Record<string, string> = {
   "repository create --at": "/srv/backup s3://bucket/end",
   "backup restore --from": "/srv/one one",
   "brick --config": "1.conf 2.conf",
+  "attach --from": "10.0.0.1 10.0.0.2",
+  "setup --portal": "10.0.1.1 10.0.1.2",
+  "csi node DIR": "/a /b",
+  "csi node --endpoint": "unix:///a unix:///b",
+  "csi controller --endpoint": "unix:///a unix:///b",
   "rebalance MODE": "on",
   "credential revoke ID": "0123456789abcdef",
   "--background": "20% 30%",
@@ -135,6 +178,8 @@ for (const argument of ["add", "move", "remove", "show"]
 const modes: Record<string, string[]> = {
   brick: ["--data", "--data --join --token-file", "--data --bootstrap --machine --listen"],
   "backup restore": ["--volume", "--to --recovery-file --from"],
+  init: ["--data --listen --portal --api"],
+  "csi node": ["--endpoint --node-name --state"],
   "mirror create": ["--volume --to"],
   "notify add": ["", "--smtp --to"],
   "repository create": ["", "--credentials-file"],
@@ -144,6 +189,7 @@ const modes: Record<string, string[]> = {
 /** Options whose effect does not show here, with the reason. */
 const unseen: Record<string, string> = {
   "rescue --list": "it names the default",
+  "setup --peer": "it is for bricks that exist, as in setup/changes.test.ts",
   "status --all": "JSON always has everything",
   "up --supervised": "the launcher reads it",
   "upgrade --allow-pause": "it needs a machine to restart",
@@ -165,14 +211,6 @@ function sampleOf(schema: z.core.JSONSchema.JSONSchema, root = schema): unknown 
   return schema.const ?? schema.enum?.at(-1) ?? (type === "string" ? text : 1);
 }
 
-const replies = new Map(
-  Object.entries(routes).map(([name, route]) => {
-    return [name, sampleOf(z.toJSONSchema(route.reply, { unrepresentable: "any" }))];
-  }),
-);
-
-Object.assign(reply("GET /v1/jobs/{id}")!, { state: "running" });
-
 // A module can assign to its own functions, and its importers then see the new ones.
 Object.assign(globalThis, { standIns });
 registerHooks({
@@ -186,6 +224,7 @@ registerHooks({
     };
   },
 });
+const { routes } = await import("../../control/api/http/routes.ts");
 const { endiskCommands } = await import("./command-tree.ts");
 const { failureOf } = await import("./command-line/failure.ts");
 const { commandsUnder, fullName } = await import("./command-line/help.ts");
@@ -195,6 +234,14 @@ Object.assign(RescueSession, { open: returning({ find: String, openVolume: retur
 Object.assign(timers, { setTimeout: stopped });
 syncBuiltinESMExports();
 mock.timers.enable({ apis: ["Date"], now: Date.now() });
+
+const replies = new Map(
+  Object.entries(routes).map(([name, route]) => {
+    return [name, sampleOf(z.toJSONSchema(route.reply, { unrepresentable: "any" }))];
+  }),
+);
+
+Object.assign(reply("GET /v1/jobs/{id}")!, { state: "running" });
 
 const folder = fs.mkdtempSync(join(tmpdir(), "endisk-options-"));
 after(() => fs.rmSync(folder, { recursive: true }));
@@ -213,6 +260,10 @@ for (const [at, name] of ["a", "b"].entries()) {
     fs.writeFileSync(`${at + 1}.${ending}`, text, { mode: 0o600 });
   }
 }
+
+// The setup of a witness would make a folder in /var/lib.
+Object.assign(fs, { mkdirSync: nothing });
+syncBuiltinESMExports();
 
 const endisk = endiskCommands();
 const nameOf = (command: Command) => fullName(command).replace("endisk ", "");
@@ -327,7 +378,7 @@ async function ignoredOptions(command: Command): Promise<string[]> {
 test("every option of every command takes effect or is refused, also with others or twice", async () => {
   const clients = Object.values(routes).flatMap((route) => route.commands ?? []);
   const faults: string[] = [];
-  for (const command of commands.filter((each) => !notRun.includes(nameOf(each)))) {
+  for (const command of commands) {
     assert.ok(
       [...clients, ...local].includes(nameOf(command)),
       `${nameOf(command)} needs a stand-in`,
@@ -355,6 +406,11 @@ test("an option before its subcommand, an empty path and a label with two values
   };
   for (const [line, refusal] of Object.entries(cases))
     assert.deepEqual(await outcomeOf(line), { refusal });
+});
+
+test("setup says so when it creates a cluster", async () => {
+  assert.match((await outcomeOf("setup a")).did!, /Created a new cluster/);
+  assert.doesNotMatch((await outcomeOf("setup a --join=10.0.0.1")).did!, /Created/);
 });
 
 test("a wait fails if its volume is deleted meanwhile", async () => {

@@ -5,6 +5,7 @@ import {
 } from "../../cluster/cluster-state.ts";
 import type { Flattening } from "../../cluster/flattening.ts";
 import { backupSnapshotIds } from "../../cluster/records/backups.ts";
+import { transferSuffix } from "../../cluster/transfer-names.ts";
 
 /**
  * How a change of the cluster state released data, without any entry in the map's log:
@@ -42,7 +43,7 @@ function releaseOfVolumes(before: ClusterState, after: ClusterState): Release | 
     if (volume !== undefined && volume.copies < copies) return "surplus";
     // A rollback gives the volume a new branch (line of history), which releases the old data.
     if (volume?.branch === branch) continue;
-    release = isOfExport(name, uuid) ? (release ?? "expired") : "deleted";
+    release = name.endsWith(transferSuffix("export", uuid)) ? (release ?? "expired") : "deleted";
   }
   return release;
 }
@@ -61,11 +62,6 @@ function releaseOfSnapshots(before: ClusterState, after: ClusterState): Release 
   const isRoutine = ({ id, scheduled }: SnapshotRecord) =>
     scheduled || ofMirrors.includes(id) || (named.has(id) && !stillNamed.has(id));
   return gone.every(isRoutine) ? "expired" : "deleted";
-}
-
-/** An export reads a clone of its own, whose name ends in the first digits of its uuid. */
-function isOfExport(name: string, uuid: string): boolean {
-  return name.endsWith(`.export-${uuid.slice(0, 8)}`);
 }
 
 function releaseOfFlattenings(before: ClusterState, after: ClusterState): Release | null {

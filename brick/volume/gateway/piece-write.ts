@@ -273,9 +273,10 @@ export class PieceWrite {
   #settled(outcome: MapOutcome): void {
     const owner = this.#owner;
     const { attached } = owner;
-    if (outcome.code === "stale") stalePieces.add(this.piece);
-    if (outcome.code === "stale") owner.pieceStale(this);
-    else if (outcome.code === "ended") owner.pieceFailed(this, attached.endFault());
+    if (outcome.code === "stale") {
+      stalePieces.add(this.piece);
+      owner.pieceStale(this);
+    } else if (outcome.code === "ended") owner.pieceFailed(this, attached.endFault());
     else if (outcome.code === "no_space") this.#waitForShard();
     else if (outcome.code !== "done") owner.pieceFailed(this, { code: outcome.code });
     else if (!this.#handOff(outcome)) {

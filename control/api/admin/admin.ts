@@ -67,6 +67,8 @@ export class Admin {
   readonly requester: Requester;
   /** The caller's project. It confines `state`, the reports and all commands. */
   readonly project: string | undefined;
+  /** The wait of the latest call of `fresh`. It rejects if there is no quorum. */
+  lastRead: Promise<void> | undefined;
   /** Whether this brick may not have applied the last change of this request yet. */
   #isBehind = false;
 
@@ -115,7 +117,8 @@ export class Admin {
 
   /** Returns a state that has every change committed before this call. */
   async fresh(): Promise<ClusterState> {
-    await refresh(this.node);
+    this.lastRead = refresh(this.node);
+    await this.lastRead;
     this.#isBehind = false;
     return this.state;
   }

@@ -1,14 +1,19 @@
 import {
   type ClusterState,
+  type VolumeRecord,
   volumeByUuid,
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { versionRefusal } from "../../../brick/format-versions.ts";
+import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { isSameSecret } from "../../../brick/same-secret.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
+import { askAllUsers, usersText } from "../../node/volume-users.ts";
+import { apply } from "../../state/cluster-machine.ts";
 import type { Command } from "../../state/commands.ts";
 import { listsHostRecord } from "../../state/hosts/access.ts";
+import { losesAccess } from "../../state/hosts/access-commands.ts";
 import { endedTokenText, volumeOfToken } from "../../state/volumes/attach-commands.ts";
 import { Refusal, refresh, refusalOf, replyOf } from "../admin/refusal.ts";
 import { type AdminReply, faultReply } from "../api.ts";
@@ -166,8 +171,30 @@ async function register(
   const given = { initiator: name, user: name, secret, weakest: "sha256", mutual: null } as const;
   const chap = sealedChap(secretInForce(node.secrets, state), given, random);
   const command = { type: "useAttachToken", id, name, chap, scope: volume.project } as const;
+  await checkLoopbackUse(node, volume, command);
   await submit(node, command, `attach token ${id}`);
   return attachGrantOf(state, volume);
+}
+
+/**
+ * A volume's first grant ends its loopback access. The holder of a token cannot force that on a
+ * host which is logged in. So unlike `checkUse`, this does not let a silent brick stop the caller.
+ */
+async function checkLoopbackUse(
+  { calls, control }: BrickNode,
+  { uuid, name }: VolumeRecord,
+  command: Command,
+) {
+  const before = control.state();
+  const { state: after } = apply(before, command);
+  const loses = (host: string) => losesAccess(before, after, uuid, host);
+  // "" stands for any host without a grant.
+  if (!loses("")) return;
+  const { ports } = await askAllUsers(calls, before, uuid);
+  const cut = ports.filter((port) => loses(initiatorNameOf(port)));
+  if (cut.length === 0) return;
+  const message = `cannot attach volume ${name}: that ends its loopback access, and ${usersText(cut)}; log out there, and give this token again`;
+  throw new Refusal("conflict", message);
 }
 
 async function leave(node: BrickNode, host: string): Promise<null> {

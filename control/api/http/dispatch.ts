@@ -125,20 +125,23 @@ export async function carryOut(
   onInput: (input: object) => void = () => {},
 ): Promise<HttpAnswer> {
   const { name, route } = found;
-  let hasBegun = false;
+  let hasBegun = Promise.resolve(false);
   const reply = await replyOf(async () => {
     const input = checkedInput(found, request);
     onInput(input);
     const isManaging = includesRole(route.role ?? "viewer", "operator");
     if (needsLeader(name) && isManaging && !hasLease(admin)) await catchUp(route, request, admin);
-    hasBegun = isChange(name);
     const act = () => route.act(admin, input);
-    return hasBegun && isManaging ? admin.withWarnings(act) : act();
+    if (!isChange(name)) return act();
+    const acting = isManaging ? admin.withWarnings(act) : act();
+    // The route has run up to its first wait. If that is a read which fails, it has done nothing.
+    hasBegun = Promise.allSettled([admin.lastRead]).then(([read]) => read.status === "fulfilled");
+    return acting;
   });
   if (reply.ok) return { status: 200, body: reply.value as object };
   const { code, message, askAnother } = reply.fault;
   // The change may have committed before the leader was lost, so the client must not just retry.
-  if (hasBegun && askAnother) return faultAnswer(code, uncertainText(message, name));
+  if (askAnother && (await hasBegun)) return faultAnswer(code, uncertainText(message, name));
   return answerOf(reply.fault);
 }
 

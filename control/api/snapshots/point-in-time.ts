@@ -4,6 +4,7 @@ import {
   type VolumeRecord,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
+import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { rollbackObstacle } from "../../state/mirrors/mirror-rules.ts";
 import { type PointInTime, pointInTimeAt } from "../../state/snapshots/points-in-time.ts";
@@ -108,7 +109,9 @@ async function clonePresent(admin: Admin, choice: PointChoice, command: CloneCom
     return admin.node.control.submit(whole, admin.requester.caller?.by);
   };
   await takeSnapshot(admin, cut, "", [uuid], { kind: "clone", commit });
-  return admin.wallMs();
+  // During a resync, the clone of a secondary's volume gets its last consistent state.
+  const state = admin.node.control.state();
+  return snapshotById(state, mirrorOf(state, uuid)?.recovery ?? "")?.takenMs ?? admin.wallMs();
 }
 
 /** The settings that a request names, as a volume shows them. The others are the source's. */

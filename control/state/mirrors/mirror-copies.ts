@@ -13,8 +13,8 @@ import {
   type MirrorRecord,
   mirrorOf,
 } from "../../../brick/cluster/records/mirrors.ts";
+import { isTransferName } from "../../../brick/cluster/transfer-names.ts";
 import { withRollback } from "../snapshots/clone-commands.ts";
-import { isTransferName } from "../values.ts";
 import { deletionCommands } from "../volumes/deletion-commands.ts";
 import { takenName, withVolume } from "../volumes/volume-commands.ts";
 import { withMirror } from "./mirror-rules.ts";

@@ -9,11 +9,11 @@ import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { noAccounts, own } from "../../../brick/cluster/records/accounts.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import type { VolumeSelector } from "../../../brick/cluster/records/selectors.ts";
+import { isTransferName } from "../../../brick/cluster/transfer-names.ts";
 import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { type Applied, type CommandFault, refuse } from "../command-result.ts";
 import { selectorSchedulesOf, selects } from "../schedules/coverage.ts";
 import { kept } from "../tables.ts";
-import { isTransferName } from "../values.ts";
 
 /**
  * A project's users must neither see nor change what belongs to others. Checks in every route and

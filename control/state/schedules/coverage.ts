@@ -10,7 +10,7 @@ import {
   type SelectorSchedule,
   type VolumeSelector,
 } from "../../../brick/cluster/records/selectors.ts";
-import { isTransferName } from "../values.ts";
+import { isTransferName } from "../../../brick/cluster/transfer-names.ts";
 
 /** Which schedules cover which volumes. See brick/cluster/records/selectors.ts. */
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isRetired, keepersNeeded, liveKeys, wantedKey } from "../../../brick/crypt/key-domains.ts";
-import { shortDomainMax } from "../../../brick/crypt/key-file.ts";
+import { domainOfName, keyFileName, shortDomainMax } from "../../../brick/crypt/key-file.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { Command } from "../commands.ts";
 import { limits } from "../limits/limits.ts";
@@ -111,6 +111,7 @@ test("key numbers go beyond 16 bits, and skip the short domains of keys that exi
   cluster.state = { ...cluster.state, keyDomainNext: shortDomainMax };
   assert.equal(cluster.ok(reserve()), shortDomainMax);
   assert.equal(cluster.ok(reserve()), shortDomainMax + 3);
+  assert.equal(domainOfName(keyFileName(2 ** 40)), 2 ** 40);
 });
 
 test("a forced quorum leaps over the key numbers that the lost voters may have skipped", () => {

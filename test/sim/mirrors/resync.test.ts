@@ -233,6 +233,15 @@ test("a backup during a resync reads the recovery snapshot, and has its time", a
   assert.deepEqual([read.volumes, read.takenMs], [recovery.volumes, recovery.takenMs]);
 });
 
+test("a clone during a resync, as for an export, has the time of the recovery snapshot", async () => {
+  const { scene } = await stopHalfway();
+  const { oslo } = scene;
+  await scene.sites.run(2000);
+  const { takenAt } = await oslo.call("POST /v1/volumes/{name}/clone", { name: "data", as: "out" });
+  const recovery = oslo.state.snapshots.find(({ id }) => id === scene.record(oslo)!.recovery)!;
+  assert.equal(takenAt, new Date(recovery.takenMs).toISOString());
+});
+
 test("a journal takes no recovery point during a resync", async () => {
   const { scene, hashes } = await stopHalfway();
   const { oslo } = scene;

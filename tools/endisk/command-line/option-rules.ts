@@ -12,6 +12,7 @@ import { UsageError } from "./options.ts";
 type Rule = `--${string} ${"need" | "exclude"} --${string}`;
 
 export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
+  attach: ["--from exclude --data --api"],
   "backup list": ["--recovery-file exclude --repository --destroyed --data --api"],
   "backup status": ["--schedules exclude --missing"],
   "backup restore": [

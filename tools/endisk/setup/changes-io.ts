@@ -1,5 +1,5 @@
 import { sizeText } from "../../../brick/metrics/size-text.ts";
-import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
+import { addressText, isSameHost, parseAddress } from "../../../brick/rpc/address.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { shellUnit } from "../../linux/brick-units.ts";
 import { UsageError } from "../command-line/options.ts";
@@ -102,7 +102,7 @@ async function addressesHere(
   const own = wishes.address ?? (await firstHostHere([known.listen])) ?? (await ownHost());
   const hostFor = async (role: keyof Addresses) => {
     const { host } = parseAddress(known[role]);
-    if (host === parseAddress(known.listen).host) return own;
+    if (isSameHost(host, parseAddress(known.listen).host)) return own;
     const here = await firstHostHere([known, ...others].map((brick) => brick[role]));
     if (here !== undefined || role === "api" || known.witness) return here ?? own;
     const why = `brick ${known.number} has its portal at ${host}, which is no address of this machine`;
@@ -110,7 +110,8 @@ async function addressesHere(
   };
   const place = async (role: keyof Addresses, given: string | null = null) => {
     const old = parseAddress(known[role]);
-    const wanted = { ...old, host: given ?? (await hostFor(role)) };
+    const host = given ?? (await hostFor(role));
+    const wanted = isSameHost(host, old.host) ? old : { ...old, host };
     const address = taken === null ? addressText(wanted) : await nextFree(wanted, taken);
     return address === addressText(old) ? known[role] : address;
   };

@@ -103,6 +103,17 @@ test("setup refuses a second rack, a running brick, and what endisk.conf would u
   assert.throws(() => refuseOverridden({ domain: "r2" }, folder, file), /has "domain = r1"/);
 });
 
+test("another spelling of a size or an address is no change", async () => {
+  const folder = await newBrick("[fd00::1]");
+  const file = { path: "endisk.conf", text: "capacity = 1TiB\nlisten = [fd00::1]:4000" };
+  refuseOverridden({ capacity: "1024GiB", address: "[FD00:0::1]" }, folder, file);
+  for (const other of [{ capacity: "1023GiB" }, { address: "fd00::2" }])
+    assert.throws(() => refuseOverridden(other, folder, file), /would override it/);
+  const running = await takePidFile(pidFileIn(folder));
+  assert.deepEqual(readIdentity(folder), await setUp(folder, { address: "fd00:0::1" }));
+  running.release();
+});
+
 test("setup adopts a brick only from root or the service's user", async () => {
   const folder = await newBrick();
   const uid = process.getuid!() || 4321;

@@ -1,4 +1,4 @@
-import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isSameHost, parseAddress, readAddress } from "../../../brick/rpc/address.ts";
 import { failureDomain } from "../../../control/state/values.ts";
 import { configuredOptions } from "../command-line/configuration.ts";
 import {
@@ -61,14 +61,6 @@ function hostOf(option: string, given: string | undefined): string | null {
   throw new UsageError(`${option} ${given}: give ${host} alone; endisk.conf can set other ports`);
 }
 
-/** The keys of endisk.conf that would override an option at the brick's start. */
-const overridingKeys = [
-  ["address", "listen"],
-  ["portal", "portal"],
-  ["capacity", "capacity"],
-  ["domain", "domain"],
-] as const;
-
 /** @throws UsageError if the configuration `file` has another value than an option. */
 export function refuseOverridden(
   options: SetupOptions,
@@ -76,10 +68,22 @@ export function refuseOverridden(
   file: { path: string; text: string },
 ): void {
   const configured = configuredOptions(file, folder);
-  for (const [option, key] of overridingKeys) {
+  const { address, portal, capacityBytes, domain } = wishesOf(options);
+  const isAt = (host: string | null) => (value: string) =>
+    isSameHost(readAddress(value)?.host ?? value, host!);
+  const overridingKeys = [
+    ["address", "listen", isAt(address)],
+    ["portal", "portal", isAt(portal)],
+    [
+      "capacity",
+      "capacity",
+      (value: string) => capacitySchema.safeParse(value).data === capacityBytes,
+    ],
+    ["domain", "domain", (value: string) => value === domain],
+  ] as const;
+  for (const [option, key, agrees] of overridingKeys) {
     const [given, value] = [options[option], configured[key]?.toString()];
-    if (given === undefined || value === undefined) continue;
-    if (value.replace(/^\[|\]?:\d+$/g, "") === given) continue;
+    if (given === undefined || value === undefined || agrees(value)) continue;
     const why = `${file.path} has "${key} = ${value}" for ${folder}, which would override it`;
     throw new UsageError(`--${option} ${given}: ${why}; change or remove that line`);
   }

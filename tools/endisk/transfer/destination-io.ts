@@ -50,7 +50,7 @@ export async function checkDestination({ file, format, overwrite }: Destination)
     throw new UsageError(`${file} is a ${kind}, which takes only raw: write ${format} to a file`);
   }
   if (format !== "raw") await requireQemuImg();
-  if (kind === "new") fs.accessSync(dirname(file), fs.constants.W_OK);
+  if (kind === "new") checkFolderOf(file);
   if (kind === "new" || kind === "stream") return kind;
   if (!overwrite)
     refuseExisting(file, "choose another name, or give --overwrite to lose what is in it");
@@ -91,6 +91,14 @@ export function requireFreeSpace(folder: string, neededBytes: number, advice: st
   if (neededBytes <= freeBytes || blocks === 0) return;
   const message = `the image needs ${sizeText(neededBytes)} of space, and ${resolve(folder)} has ${sizeText(freeBytes)} free: ${advice}`;
   throw new CommandError(exitCode.conflict, message);
+}
+
+/** Root can create a file in /dev, which fills the memory and is gone after a reboot. */
+function checkFolderOf(file: string): void {
+  if (/^\/dev\/(?!shm\/)/.test(`${fs.realpathSync(dirname(file))}/`)) {
+    throw new UsageError(`there is no device ${file}: \`lsblk\` lists those that exist`);
+  }
+  fs.accessSync(dirname(file), fs.constants.W_OK);
 }
 
 function kindOf(path: string): Kind {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
 import { run, startTool } from "../../../test/harness/run-tool-io.ts";
-import { type OutgoingDisk, writeDisk } from "./destination-io.ts";
+import { checkDestination, type OutgoingDisk, writeDisk } from "./destination-io.ts";
 import { destinationOf } from "./destination-options.ts";
 import { driverOf, imageFormats } from "./image-checks.ts";
 import { imageDrive } from "./qemu-img-io.ts";
@@ -57,6 +57,12 @@ test("a destination that exists, is in use or is too small is refused, and stays
     await write(disk, at("old"), true);
     assert.ok(fs.readFileSync(at("old")).equals(bytes));
   }
+});
+
+test("a device that does not exist is not taken for a new file", async () => {
+  const check = (file: string) => checkDestination({ file, format: "raw", overwrite: true });
+  await assert.rejects(check("/dev/endisk-typo"), /there is no device \/dev\/endisk-typo/);
+  assert.equal(await check("/dev/shm/endisk-typo"), "new");
 });
 
 test("a failed write to a file that can be resumed says so", async () => {

@@ -64,7 +64,7 @@ export async function importImage(deps: TransferDeps, request: ImportRequest): P
     if (image.dataBytes > volume.freeBytes) {
       const [stored, free] = [sizeText(image.dataBytes), sizeText(volume.freeBytes)];
       deps.note(`the image takes ${stored}, and the cluster has space for ${free}: it may not fit`);
-      // With fewer bricks than copies, the figure is 0 although writes succeed.
+      // While bricks are down, the figure may be 0 although writes succeed with fewer copies.
       if (!request.force && volume.freeBytes > 0) await requireFit(deps, image, volume.freeBytes);
     }
     await asHost(deps, names, volume, (host, drive) => {

@@ -1,16 +1,14 @@
+import {
+  isTransferName,
+  type TransferKind,
+  transferSuffix,
+} from "../../../brick/cluster/transfer-names.ts";
 import type { Host, Volume } from "../../../control/api/resources/cluster-resources.ts";
-import { isTransferName } from "../../../control/state/values.ts";
 
-/**
- * A transfer works with a volume and a host of its own. The volume's name ends in the first digits
- * of its uuid. No name that a person chooses does that, so END can tell what a killed transfer has
- * left behind.
- */
+/** A transfer has a volume and a host of its own. Their names tell what a killed one has left. */
 
 const hostPrefix = "iqn.2026-11.endisk.transfer:";
-const idDigits = 8;
-/** The longest volume name has 63 characters. */
-const stemCharactersMax = 63 - ".import-".length - idDigits;
+const nameCharactersMax = 63;
 
 export interface TransferNames {
   /** 32 hex digits. */
@@ -19,9 +17,9 @@ export interface TransferNames {
   readonly host: string;
 }
 
-export function transferNames(kind: "import" | "export", name: string, id: string): TransferNames {
-  const tag = `${kind}-${id.slice(0, idDigits)}`;
-  const volume = `${name.slice(0, stemCharactersMax)}.${tag}`;
+export function transferNames(kind: TransferKind, name: string, id: string): TransferNames {
+  const suffix = transferSuffix(kind, id);
+  const volume = name.slice(0, nameCharactersMax - suffix.length) + suffix;
   return { id, volume, host: `${hostPrefix}${id}` };
 }
 

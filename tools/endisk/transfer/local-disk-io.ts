@@ -84,12 +84,15 @@ function entryOf({ rdev }: Stats): string {
   return `/sys/dev/block/${(rdev >>> 8) & 0xfff}:${(rdev & 0xff) | ((rdev >>> 12) & 0xfff00)}`;
 }
 
+function wholeDiskOf(entry: string): string {
+  return fs.existsSync(`${entry}/partition`) ? `${entry}/..` : entry;
+}
+
 function sizesOf(entry: string) {
-  const disk = fs.existsSync(`${entry}/partition`) ? `${entry}/..` : entry;
   const numberAt = (path: string) => Number(fs.readFileSync(path, "utf8"));
   return {
     sizeBytes: 512 * numberAt(`${entry}/size`),
-    sectorBytes: numberAt(`${disk}/queue/logical_block_size`),
+    sectorBytes: numberAt(`${wholeDiskOf(entry)}/queue/logical_block_size`),
   };
 }
 
@@ -123,7 +126,8 @@ function kernelUses(entry: string): Use[] {
 
 /** The loop devices and other processes that have it open. Only root sees all processes. */
 function openers(realPath: string, entry: string | null): Use[] {
-  const paths = [realPath, ...(entry === null ? [] : partsOf(entry).map(nodeOf))];
+  const overlapping = entry === null ? [] : [wholeDiskOf(entry), ...partsOf(entry)];
+  const paths = [realPath, ...overlapping.map(nodeOf)];
   const loops = namesAt("/sys/block")
     .map((name) => `/sys/block/${name}`)
     .filter((loop) => paths.includes(textAt(`${loop}/loop/backing_file`)))

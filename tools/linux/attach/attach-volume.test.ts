@@ -77,6 +77,16 @@ test("a token gives one host access, and neither it nor the secret crosses the n
   await assert.rejects(getAccess(newHost(), "db"), { exit: exitCode.refused, message: /was used/ });
 });
 
+test("a token takes a volume from no host that uses it at a loopback portal", async (t) => {
+  const { stub, deps } = await scene(t);
+  const ports = ["iqn.2026-11.example:local,i,0x01"];
+  Object.assign(stub.node.calls, { request: async () => ({ ports }) });
+  const refusal = { exit: exitCode.conflict, message: /is used by \S+:local .* log out/ };
+  await assert.rejects(getAccess(deps, "db"), refusal);
+  ports.length = 0;
+  await getAccess(deps, "db");
+});
+
 test("a brick that lags accepts the secret of a new host", async (t) => {
   const { stub, cluster, deps } = await scene(t);
   const older = cluster.state;

@@ -35,6 +35,11 @@ const harmlessCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "snapshot_late",
   "backup_failed",
   "backup_old",
+  "backup_skipped",
+  "copies_blocked",
+  "code_blocked",
+  "protection_moved",
+  "mirror_names_differ",
 ]);
 
 export function problemKey({ code, subject }: Problem): string {
