@@ -21,7 +21,7 @@ import type {
 import type { IoLimits } from "./records/io-limits.ts";
 import type { KeepRule } from "./records/keep-rule.ts";
 import type { Labels } from "./records/labels.ts";
-import type { ByteRange, LossChecksRecord } from "./records/loss-records.ts";
+import type { LossChecksRecord } from "./records/loss-records.ts";
 import type { MachineRecord } from "./records/machine-record.ts";
 import type { MirrorRecord } from "./records/mirrors.ts";
 import type { Owned, ProjectRecord } from "./records/projects.ts";
@@ -320,8 +320,8 @@ export interface VolumeRecord extends Owned {
   readonly restore?: RestoreRecord;
   /** The id of the site whose mirror created the volume. It counts towards that site's quota. */
   readonly createdBySite?: string;
-  /** Bytes that a mirror could not bring here, and that may be out of date. Absent if none. */
-  readonly stale?: readonly ByteRange[];
+  /** It has left its mirror before its first copy was complete. */
+  readonly isIncomplete?: true;
   /** No initiator may write to it. */
   readonly readOnly: boolean;
   /** The number of the volume's encryption key. Absent if it is not encrypted. */

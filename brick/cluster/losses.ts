@@ -48,6 +48,11 @@ export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
   return [shard, ...shard.chain].flatMap(replicasOf).every((number) => isGone(state, number));
 }
 
+/** Whether a shard of the volume is lost. No snapshot of such a volume can be taken. */
+export function hasLostMap(state: ClusterState, { shards }: VolumeRecord): boolean {
+  return shards.some((shard) => isShardLost(state, state.shards[shard]!));
+}
+
 /** Whether the brick started from an older copy of its folder and is still refetching chunks. */
 export function isRefilling(brick: BrickRecord | undefined): boolean {
   return brick?.rolledBack?.isRefilled === false;

@@ -15,6 +15,7 @@ test("a chain of slow records cannot put off a failover for long", async () => {
   } as unknown as Gateway;
   const ignored = {
     endResync: async () => {},
+    marked: async () => {},
     changed: () => {},
     stored: () => {},
     failed: () => {},

@@ -28,7 +28,9 @@ export interface RecordApplierDeps {
   /** Marks the secondary consistent, as of this time in the session. */
   endResync(sessionMs: number): Promise<void>;
   /** A record with a range is durable, and so are all before it. */
-  changed(header: RecordHeader): void;
+  changed(): void;
+  /** This range has been marked as lost. It may reject with a `MirrorFault`. */
+  marked(member: number, offsetBytes: number, lengthBytes: number): Promise<void>;
   /** A prefix of the stream is durable. `sessionMs` is null until the resync is over. */
   stored(lengthBytes: number, sessionMs: number | null): void;
   failed(why: string): void;
@@ -140,8 +142,11 @@ export class RecordApplier {
     if (kind === "write") checkStored(gateway, await gateway.write(offset, [data]));
     if (kind === "atomicWrite") checkStored(gateway, await gateway.writeAtomic(offset, [data]));
     if (kind === "unmap") checkStored(gateway, await gateway.unmap(offset, lengthBytes));
-    if (kind === "lost" && offset + lengthBytes > gateway.attached.record.sizeBytes)
-      throw new MirrorFault("a lost range is beyond the end of its volume");
+    if (kind === "lost") {
+      if (this.#hasResyncEnded) throw new MirrorFault("a lost range has come after the resync");
+      checkStored(gateway, await gateway.markLost(offset, lengthBytes));
+      await this.#deps.marked(member, offset, lengthBytes);
+    }
     if (kind !== "endOfResync") return;
     assert(this.#started.length === 1, "a resync ends when all of it is durable");
     this.#hasResyncEnded = true;
@@ -154,7 +159,7 @@ export class RecordApplier {
       const { header, endBytes } = this.#started.shift()!;
       assert(endBytes > this.#storedBytes, "the durable prefix only grows");
       this.#storedBytes = endBytes;
-      if (header.lengthBytes > 0) this.#deps.changed(header);
+      if (header.lengthBytes > 0) this.#deps.changed();
       const tellsTime = header.kind === "time" && this.#sessionMs !== null;
       if (tellsTime || header.kind === "endOfResync") this.#sessionMs = header.offset;
     }

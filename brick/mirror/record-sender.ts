@@ -25,7 +25,6 @@ export class RecordSender {
   resyncEndBytes = Number.POSITIVE_INFINITY;
   /** The number of records that change data. */
   changeCount = 0;
-  hasSentLoss = false;
   readonly #deps: RecordSenderDeps;
   readonly #begunMs: number;
 
@@ -76,11 +75,10 @@ export class RecordSender {
     this.#append({ kind: isAtomic ? "atomicWrite" : "write", ...range }, data);
   }
 
-  /** Says that the primary cannot read this range. The secondary keeps what it has there. */
-  appendLost(member: number, offset: number, lengthBytes: number): void {
+  /** Says that the primary cannot read any sector of this range, which is within one grain. */
+  appendLost(member: number, offset: number, lengthBytes: number, after: number): void {
     this.changeCount += 1;
-    this.hasSentLoss = true;
-    this.#append({ kind: "lost", member, offset, lengthBytes, after: 0 }, []);
+    this.#append({ kind: "lost", member, offset, lengthBytes, after }, []);
   }
 
   /** Without streaming, the resync has only the writes from before the session. */

@@ -35,7 +35,7 @@ export interface ResyncedVolume {
   readonly snapshot: SnapshotReader;
   /** Whether the secondary has a bookmark, and so may have changes of its own. */
   readonly hasOwnChanges: boolean;
-  /** What the secondary has lost or marked as stale. It is compared even if it is unchanged. */
+  /** What the secondary has lost. It is compared even if it is unchanged. */
   readonly wanted: readonly ByteRange[];
   /** The volume's gateway if the hosts' writes are streamed, and otherwise null. */
   readonly streamed: Gateway | null;
@@ -54,6 +54,8 @@ interface Candidate {
   readonly grain: number;
   readonly isEmptyHere: boolean;
   readonly isEmptyThere: boolean;
+  /** Neither site has changed it, so whatever the secondary can read of it is right. */
+  readonly isUnchanged: boolean;
 }
 
 /** Neighbouring slices that differ, as the primary's snapshot has them. */
@@ -187,6 +189,7 @@ class PartResync {
       .map((run, at) => ({
         run,
         here: ours[at]!,
+        own: theirs[at] ?? allSame,
         there: withWanted(theirs[at] ?? allSame, run, wanted),
       }))
       .filter(({ here, there }) => !here.equals(allSame) || !there.equals(allSame));
@@ -196,7 +199,7 @@ class PartResync {
     // A deleted snapshot may look empty, and no later resync would undo the unmaps that follow.
     await confirmSnapshot(snapshot);
     const candidates: Candidate[] = [];
-    for (const [at, { run, here, there }] of changed.entries()) {
+    for (const [at, { run, here, own, there }] of changed.entries()) {
       if (here.equals(allEmpty) && mappedThere[at]!.equals(allEmpty)) continue;
       const first = run * grainsPerShardRun;
       const count = Math.min(grainsPerShardRun, snapshot.sizeBytes / grainBytes - first);
@@ -206,7 +209,8 @@ class PartResync {
         const isEmptyHere = here[index] === grainState.empty;
         const isEmptyThere = mappedThere[at]![index] === grainState.empty;
         if (isEmptyHere && isEmptyThere) continue;
-        candidates.push({ grain: first + index, isEmptyHere, isEmptyThere });
+        const isUnchanged = here[index] === grainState.same && own[index] === grainState.same;
+        candidates.push({ grain: first + index, isEmptyHere, isEmptyThere, isUnchanged });
       }
       if (candidates.length >= candidatesMax) await this.#compare(candidates.splice(0));
     }
@@ -258,10 +262,11 @@ class PartResync {
       losses.set(grain, [...(losses.get(grain) ?? []), range]),
     );
     const differences: Difference[] = [];
-    for (const { grain, isEmptyHere, isEmptyThere } of batch) {
+    for (const { grain, isEmptyHere, isEmptyThere, isUnchanged } of batch) {
       const bytes = isEmptyHere ? zeroGrain : read.shift()!;
       if (losses.has(grain)) {
-        differences.push(...aroundLosses(grain * grainBytes, bytes, losses.get(grain)!));
+        const parts = aroundLosses(grain * grainBytes, bytes, losses.get(grain)!);
+        differences.push(...parts.filter(({ isLost }) => !(isLost && isUnchanged)));
         continue;
       }
       const theirs = hashes.get(grain);
@@ -283,32 +288,44 @@ class PartResync {
     const { streamed, stream, member } = this.#deps;
     if (streamed === null) {
       for (const { offsetBytes, lengthBytes, slices, isLost } of differences) {
-        if (isLost) stream.appendLost(member, offsetBytes, lengthBytes);
+        if (isLost) stream.appendLost(member, offsetBytes, lengthBytes, 0);
         else this.#append(offsetBytes, slices, 0);
       }
     } else await Promise.all(differences.map((range) => this.#sendCurrent(streamed, range)));
   }
 
   /** Sends what the range holds now. The snapshot's data could overwrite a newer write. */
-  #sendCurrent(gateway: Gateway, { offsetBytes, lengthBytes, isLost }: Difference): Promise<void> {
-    const { link, session } = this.#deps.stream;
+  async #sendCurrent(gateway: Gateway, difference: Difference): Promise<void> {
+    const { offsetBytes, lengthBytes, isLost } = difference;
+    const { stream, member } = this.#deps;
+    const { link, session } = stream;
     const place = `byte ${offsetBytes} of volume ${gateway.attached.record.name}`;
+    const endBytes = offsetBytes + lengthBytes;
     let after = 0;
+    let unsent: ByteRange[] = [];
     const locked = () => {
       after = link.lengthBytes;
     };
-    return new Promise((resolve) => {
+    await new Promise<void>((resolve) => {
       gateway.readBetweenWrites(offsetBytes, lengthBytes, locked, (read) => {
         if (read.ok) {
           this.#append(offsetBytes, read.buffers, after);
           read.release?.();
-        } else if (isLost && read.fault.code === "lost") {
-          // Whatever hosts have written there since the snapshot is in the stream.
-          this.#deps.stream.appendLost(this.#deps.member, offsetBytes, lengthBytes);
+        } else if (isLost && read.fault.code === "lost" && read.fault.endBytes !== undefined) {
+          // Hosts may have overwritten a part since the snapshot, and no mark may cover that.
+          const [from, to] = [read.fault.offsetBytes, Math.min(endBytes, read.fault.endBytes)];
+          stream.appendLost(member, from, to - from, after);
+          unsent = withoutRange([[offsetBytes, endBytes]], [from, to]);
         } else session.end(`${place} cannot be read: ${read.fault.code}`);
         resolve();
       });
     });
+    for (const [from, to] of unsent)
+      await this.#sendCurrent(gateway, {
+        ...difference,
+        offsetBytes: from,
+        lengthBytes: to - from,
+      });
   }
 
   #append(offsetBytes: number, data: readonly Buffer[], after: number): void {

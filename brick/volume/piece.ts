@@ -18,6 +18,8 @@ export interface Piece {
   lengthBytes: number;
   /** Set for a copy, which carries no data and instead references an existing chunk. */
   part?: ReferencedPart;
+  /** The piece has no data, and marks its sectors as lost instead of unmapping them. */
+  isLost?: true;
   /** How often `part` was looked up anew because its chunk was gone. */
   renewals?: number;
   /** Identifies the key that the data is encrypted with (crypt/volume-cipher.ts). */

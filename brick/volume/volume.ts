@@ -201,8 +201,11 @@ export type VolumeFault =
   | { code: "no_space" }
   /** The range passes the end of the volume. */
   | { code: "out_of_range"; sizeBytes: number }
-  /** The data is lost: every brick that has not failed reports its chunk absent or damaged. */
-  | { code: "lost"; offsetBytes: number }
+  /**
+   * The data is lost: every brick that has not failed reports its chunk absent or damaged. The
+   * gateway's own reads also say where that chunk's extent ends.
+   */
+  | { code: "lost"; offsetBytes: number; endBytes?: number }
   /** The task was cancelled and can never commit. */
   | { code: "cancelled" }
   /** The volume was deleted. */

@@ -85,7 +85,7 @@ export const problemTable = {
   mirror_behind: ["warning", "A mirror's lag is above its RPO."],
   mirror_names_differ: ["warning", "A mirrored volume has another name at the other site."],
   mirror_projects_differ: ["info", "A secondary's volume has another project at the primary."],
-  data_stale: ["critical", "A volume has bytes that its mirror could not copy."],
+  data_incomplete: ["critical", "A volume is a copy that its mirror has never completed."],
   mirror_first_copy: ["info", "The secondary does not have all volumes of a mirror yet."],
   mirror_buffer_small: ["warning", "The kernel grants mirrors a UDP buffer of less than 4 MiB."],
   receiver_failing: ["warning", "Three notifications in a row did not reach a receiver."],

@@ -26,7 +26,7 @@ export type Facts = Pick<HealthInput, "state" | "stats">;
 
 const unsafeCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "data_lost",
-  "data_stale",
+  "data_incomplete",
   "data_in_doubt",
   "data_unreachable",
   "shards_unavailable",

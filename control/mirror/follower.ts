@@ -79,7 +79,11 @@ export class Follower {
       const { term, isServing } = asked;
       await commit(deps, { type: "noteSplitBrain", id, term, isServing });
     } else if (asked.ask === "handOver" && !isFollowing) {
-      await commit(deps, { type: "setMirrorTask", id, task: "handOver", term: asked.term }, site);
+      // Hosts may have logged in since the operator's command has asked for them.
+      if (known?.role === "primary" && !asked.mayDisconnect)
+        more = { use: await deps.useOf(uuidsOf(known)) };
+      if (more.use === undefined)
+        await commit(deps, { type: "setMirrorTask", id, task: "handOver", term: asked.term }, site);
     } else if (asked.ask === "release" && known?.role === "secondary" && known.task === null) {
       await commit(deps, { type: "deleteMirror", id, isReleased: true }, site);
     }

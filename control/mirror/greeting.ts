@@ -13,7 +13,6 @@ import {
   mirrorName,
   mirrorSettings,
   sessionId,
-  staleRangesMax,
 } from "../state/mirrors/mirror-schema.ts";
 import { snapshotVolumesMax } from "../state/snapshots/snapshot-schema.ts";
 import {
@@ -54,7 +53,7 @@ const description = z.object({
         project: projectName.optional(),
         /** The values are in base64: JSON's escapes could make the greeting too long. */
         labels: z.record(labelKey, z.string()).optional(),
-        stale: byteRanges(staleRangesMax).optional(),
+        hasLosses: z.boolean().optional(),
       }),
     )
     .min(1)
@@ -85,6 +84,8 @@ export const greeting = z.discriminatedUnion("ask", [
     ask: z.enum(["role", "obstacles", "handOver", "release"]),
     id: id128,
     term: claimedTerm,
+    /** With `handOver`: even if hosts are logged in. */
+    mayDisconnect: z.boolean().optional(),
   }),
 ]);
 export type Greeting = z.infer<typeof greeting>;
@@ -97,8 +98,9 @@ const answer = z.object({
   mayTakeOver: z.boolean(),
   /** The site is carrying out a failover, as either of its ends. */
   isFailingOver: z.boolean(),
-  /** For `obstacles`: why the primary's sessions fail, and which hosts use its volumes. */
+  /** For `obstacles`: why the primary's sessions fail. */
   fault: reason.optional(),
+  /** For `obstacles` and a refused `handOver`: which hosts use the primary's volumes. */
   use: z.object({ text: reason, isCertain: z.boolean() }).optional(),
   /** The site port of the brick that serves the mirror, if that is another one. */
   redirect: address.optional(),
@@ -131,7 +133,7 @@ export function describe(state: ClusterState, mirror: Described): Description {
     const volume = volumeByUuid(state, uuid)!;
     const { sizeBytes, copies, dataFragments, compress, keyDomain } = volume;
     const form = { copies, ...(dataFragments && { dataFragments }), ...(compress && { compress }) };
-    const traits = { ...traitsOf(volume), labels: recoded(volume.labels, "utf8", "base64") };
+    const traits = { ...traitsOf(state, volume), labels: recoded(volume.labels, "utf8", "base64") };
     return {
       id,
       isRemoteSync,

@@ -10,7 +10,6 @@ import { pauseFor } from "../../brick/platform/pause.ts";
 import type { CommandFault, CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
 import { setFault } from "../state/mirrors/mirror-commands.ts";
-import { staleObstacle } from "../state/mirrors/mirror-copies.ts";
 import { type Answer, askSite, describe } from "./greeting.ts";
 import type { MirrorDeps } from "./served-mirror.ts";
 
@@ -110,7 +109,7 @@ export class MirrorAdmin {
       );
       if (why !== null) return refusal("not_now", `cannot fail over mirror ${mirror.name}: ${why}`);
     }
-    return submit({ type: "setMirrorTask", id, task });
+    return submit({ type: "setMirrorTask", id, task, mayDisconnect: disconnect });
   }
 
   /** Makes this site a secondary. At a secondary, it cancels a planned failover. */
@@ -189,8 +188,6 @@ export class MirrorAdmin {
     if (role === "fenced" || !other.mayTakeOver) {
       return { why: "the other site must give it up first; run `endisk mirror demote` there" };
     }
-    const stale = staleObstacle(this.#deps.state(), mirror);
-    if (stale !== null) return { why: stale };
     if (other.fault) {
       const why = `it is failing, so the last writes could not come here: ${other.fault}; mend that first, or give them up with --force`;
       return { why, waitMs: retryMsMax };

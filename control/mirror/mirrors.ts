@@ -13,7 +13,6 @@ import { backoffMs, pauseFor } from "../../brick/platform/pause.ts";
 import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
 import { holderOf } from "../state/mirrors/mirror-commands.ts";
-import { staleObstacle } from "../state/mirrors/mirror-copies.ts";
 import { Follower } from "./follower.ts";
 import { askSite, encodeVersioned } from "./greeting.ts";
 import { MirrorAdmin } from "./mirror-admin.ts";
@@ -165,22 +164,24 @@ export class Mirrors extends MirrorAdmin {
 
   /** Does what the record calls for. Returns how long after its start the next step is due. */
   async #step(served: ServedMirror, mirror: MirrorRecord): Promise<number> {
-    const { id, site, term, task, role, settings } = mirror;
+    const { id, site, term, task, role, settings, mayDisconnect } = mirror;
     const deps = this.#deps;
     if (task === "delete") {
       await askSite(deps, site, { ask: "release", id, term });
       await commit(deps, { type: "deleteMirror", id });
     } else if (task === "failover" || task === "forcedFailover") {
       if (task === "failover") {
-        const stale = staleObstacle(deps.state(), mirror);
-        const isGivingUp = stale !== null || this.#hasTaken(served, askingMsMax);
+        const isGivingUp = this.#hasTaken(served, askingMsMax);
         const ask = role === "secondary" && !isGivingUp ? "handOver" : "role";
-        const other = await askSite(deps, site, { ask, id, term });
+        const other = await askSite(deps, site, { ask, id, term, mayDisconnect });
         if (other.role === "fenced" && other.isFailingOver && role === "secondary")
           return againMsMaxProtected;
         if (other.role !== "secondary") {
-          if (isGivingUp) await this.#abandon(served, mirror);
-          throw new MirrorFault(stale ?? "the other site does not hand the mirror over");
+          const why = other.use
+            ? `at the other site, ${other.use.text}; log out there first, or use --disconnect`
+            : "the other site does not hand the mirror over";
+          if (isGivingUp || other.use?.isCertain) await this.#abandon(served, mirror, why);
+          throw new MirrorFault(why);
         }
       }
       await this.#follower.exclusively(id, () => this.#promote(served, task));
@@ -196,8 +197,12 @@ export class Mirrors extends MirrorAdmin {
     return failoverSinceMs !== null && this.#deps.clock.nowMs() - failoverSinceMs >= durationMs;
   }
 
-  async #abandon({ idAndEpoch }: ServedMirror, { revision }: MirrorRecord): Promise<void> {
-    await this.#deps.submit({ type: "abandonFailover", ...idAndEpoch, revision });
+  async #abandon(
+    { idAndEpoch }: ServedMirror,
+    { revision }: MirrorRecord,
+    why = "",
+  ): Promise<void> {
+    await this.#deps.submit({ type: "abandonFailover", ...idAndEpoch, revision, why });
   }
 
   /** A primary asks, so that no crash of the secondary can keep a cancellation from it. */

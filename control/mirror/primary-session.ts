@@ -92,11 +92,8 @@ export class PrimarySession {
     }
     if (this.#mirror.task === "handOver" && !answer.isFailingOver) return this.#serveAgain();
     const { volumes } = answer.welcome;
-    if (
-      this.#mirror.isProtected &&
-      bytesIn(volumes.flatMap(({ wanted }) => wanted)) > awaitedBytesMax
-    )
-      return commit(deps, { type: "unprotectMirror", ...this.#precondition });
+    if (this.#beginsRefill(answer.welcome))
+      return commit(deps, { type: "unprotectMirror", ...this.#precondition, isRefilling: true });
     session.check();
     served.trace("mirror.connected", { address, isStreaming: this.#isStreaming });
     const stream = this.#openStream(session, asked, answer.welcome, address);
@@ -112,8 +109,6 @@ export class PrimarySession {
     served.hasFallenBehind = false;
     served.trace("mirror.synced");
     const { task } = served.current();
-    // A planned failover must not turn read errors into old data. A demotion accepts that.
-    if (task === "handOver" && stream.hasSentLoss) return this.#serveAgain();
     if (task === "handOver" || task === "demote") return this.#demote(snapshot, true);
     await this.#advanceBookmark(
       snapshot,
@@ -125,6 +120,15 @@ export class PrimarySession {
     served.worker.noteProgress();
     while (this.#isStreaming) await this.#advanceAfterWrites(stream);
     if (asked.settings.mode === "async") await session.until(() => !this.#isUnchanged());
+  }
+
+  /** Whether the secondary lacks more than hosts can wait for, and the record does not say so. */
+  #beginsRefill({ volumes }: Welcome): boolean {
+    const { members, isProtected, isRefilling } = this.#mirror;
+    const lacksMuch =
+      members.some(({ isCopied }, at) => isCopied && volumes[at]?.isCopied === false) ||
+      bytesIn(volumes.flatMap(({ wanted }) => wanted)) > awaitedBytesMax;
+    return lacksMuch && (isProtected || !isRefilling);
   }
 
   #isProtecting(): boolean {

@@ -1,20 +1,15 @@
 import type { VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { presentLosses } from "../../brick/cluster/losses.ts";
-import {
-  type ByteRange,
-  coveringRanges,
-  withoutRange,
-} from "../../brick/cluster/records/loss-records.ts";
+import { type ByteRange, coveringRanges } from "../../brick/cluster/records/loss-records.ts";
 import { memberOf } from "../../brick/cluster/records/mirrors.ts";
+import { isMarkedLost } from "../../brick/map/table/grain.ts";
 import { StreamReceiver } from "../../brick/mirror/link/stream-receiver.ts";
 import { faultText, MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import { checkStored, RecordApplier } from "../../brick/mirror/record-applier.ts";
-import type { RecordHeader } from "../../brick/mirror/records.ts";
 import { replyTo } from "../../brick/mirror/resync-messages.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Gateway } from "../../brick/volume/gateway/gateway.ts";
 import { memberVolume } from "../state/mirrors/mirror-commands.ts";
-import { staleRangesMax } from "../state/mirrors/mirror-schema.ts";
 import { alignVolumes } from "./alignment.ts";
 import { type Follow, fecOf, type Welcome, wantedRangesMax } from "./greeting.ts";
 import { commit, type ServedMirror } from "./served-mirror.ts";
@@ -58,11 +53,10 @@ export async function acceptSession(
     served.trace("mirror.failed", { why: served.fault });
   });
   const records = volumesOf(served, asked);
-  const losses = records.map((volume) => lossesOf(served, volume));
-  const wanted = records.map(({ stale = [] }, at) => {
-    const lost = losses[at]!.flatMap(({ isNew, ranges }) => (isNew ? ranges : []));
-    const unsent = (asked.volumes[at]!.stale ?? []).reduce(withoutRange, stale);
-    return coveringRanges([...lost, ...unsent], wantedRangesMax);
+  const losses = records.map((volume, at) => lossesOf(served, volume, asked.volumes[at]!));
+  const wanted = losses.map((ofVolume) => {
+    const lost = ofVolume.flatMap(({ isNew, ranges }) => (isNew ? ranges : []));
+    return coveringRanges(lost, wantedRangesMax);
   });
   const names = records.map(({ name }) => name);
   served.drain = receiveStream(served, session, asked, gateways, () => {
@@ -92,10 +86,13 @@ function volumesOf(served: ServedMirror, { id, volumes }: Follow): VolumeRecord[
   return volumes.flatMap((volume) => memberVolume(served.deps.state(), id, volume.id) ?? []);
 }
 
-/** A loss is new once in each round of checks, because the primary may lack these bytes too. */
-function lossesOf(served: ServedMirror, volume: VolumeRecord) {
+/**
+ * The primary may lack these bytes too. So a loss is new only once in each round of checks, and
+ * again when the primary has all its data back.
+ */
+function lossesOf(served: ServedMirror, volume: VolumeRecord, there: Follow["volumes"][number]) {
   return presentLosses(served.deps.state(), volume).map(({ shard, round, isListed, ranges }) => {
-    const key = `${volume.uuid} ${shard} ${round}`;
+    const key = `${volume.uuid} ${shard} ${round} ${there.hasLosses}`;
     const all: ByteRange[] = [[0, volume.sizeBytes]];
     return { key, isNew: !served.askedLosses.has(key), ranges: isListed ? ranges : all };
   });
@@ -109,7 +106,8 @@ async function endWhenOutdated(
   names: readonly string[],
 ): Promise<void> {
   const isOutdated = (volume: VolumeRecord, at: number) =>
-    volume.name !== names[at] || lossesOf(served, volume).some(({ isNew }) => isNew);
+    volume.name !== names[at] ||
+    lossesOf(served, volume, asked.volumes[at]!).some(({ isNew }) => isNew);
   for (;;) {
     await pauseFor(served.deps.clock, reviewEveryMs);
     if (session.endReason !== null) return;
@@ -135,7 +133,7 @@ function receiveStream(
   if (packetReceivers.has(tag)) throw new MirrorFault("another session has the same tag");
   // The primary counts from the moment when it has the answer, which is later than this one.
   const begunMs = clock.wallMs();
-  const stale = new StaleBytes(asked, gateways);
+  const marks = { hasNewMarks: false, hasMarkedData: false };
   const endResync = (sessionMs: number) => {
     const syncedMs = Math.floor(Math.min(begunMs + sessionMs, clock.wallMs()));
     return { type: "endResync", ...idAndEpoch, session: asked.session, syncedMs } as const;
@@ -146,7 +144,7 @@ function receiveStream(
   const commitTime = () => {
     hasNewWrites = false;
     committedMs = storedMs;
-    return deps.submit({ ...endResync(storedMs), stale: stale.byUuid() });
+    return deps.submit(endResync(storedMs));
   };
   const failed = (why: string) => {
     link.close();
@@ -155,15 +153,20 @@ function receiveStream(
   const applier = new RecordApplier({
     ...{ clock, gateways, failed },
     endResync: async (sessionMs) => {
-      await commit(deps, { ...endResync(sessionMs), stale: stale.byUuid() });
+      await commit(deps, { ...endResync(sessionMs), ...marks });
       resynced();
       storedMs = committedMs = sessionMs;
       hasNewWrites = false;
       served.noteSynced(endResync(sessionMs).syncedMs);
       served.fault = "";
     },
-    changed: (header) => {
-      stale.note(header);
+    marked: async (member, offsetBytes, lengthBytes) => {
+      if (marks.hasMarkedData) return;
+      const had = await contentBefore(served, gateways[member]!, offsetBytes, lengthBytes);
+      marks.hasNewMarks ||= had !== "marks";
+      marks.hasMarkedData ||= had === "data";
+    },
+    changed: () => {
       hasNewWrites = true;
     },
     stored: (lengthBytes, sessionMs) => {
@@ -211,36 +214,21 @@ function receiveStream(
   return () => (drained ??= drain());
 }
 
-/** The bytes that the primary has called lost in one session, and that no write has replaced. */
-class StaleBytes {
-  readonly #volumes;
-
-  constructor({ volumes }: Follow, gateways: readonly Gateway[]) {
-    this.#volumes = gateways.map(({ attached }, at) => {
-      return {
-        uuid: attached.record.uuid,
-        there: volumes[at]!.stale ?? [],
-        lost: [] as ByteRange[],
-      };
-    });
-  }
-
-  note({ kind, member, offset, lengthBytes }: RecordHeader): void {
-    const volume = this.#volumes[member]!;
-    if (kind !== "lost" && volume.lost.length === 0) return;
-    const range = [offset, offset + lengthBytes] as const;
-    const lost = kind === "lost" ? [...volume.lost, range] : withoutRange(volume.lost, range);
-    volume.lost = coveringRanges(lost, staleRangesMax);
-  }
-
-  /** Includes what is stale at the primary itself, or a failback would hide it. */
-  byUuid(): Record<string, ByteRange[]> {
-    const marked = this.#volumes.filter(({ there, lost }) => there.length + lost.length > 0);
-    return Object.fromEntries(
-      marked.map(({ uuid, there, lost }) => [
-        uuid,
-        coveringRanges([...there, ...lost], staleRangesMax),
-      ]),
-    );
-  }
+/** What a range within one grain held when the secondary was last consistent. */
+async function contentBefore(
+  served: ServedMirror,
+  { attached }: Gateway,
+  offsetBytes: number,
+  lengthBytes: number,
+): Promise<"data" | "marks" | "zeros"> {
+  const snapshot = served.current().recovery ?? "";
+  const reader = served.deps.volumes.openSnapshot({
+    snapshot,
+    volume: attached.record.uuid,
+    older: "",
+  });
+  const extents = (await reader?.extentsIn(offsetBytes, lengthBytes)) ?? [];
+  if (!extents.every(isMarkedLost)) return "data";
+  // The loss check follows whole grains, so it finds further marks beside known ones.
+  return extents.length > 0 ? "marks" : "zeros";
 }

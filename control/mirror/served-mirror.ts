@@ -4,7 +4,7 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import { lostShards, volumesIn } from "../../brick/cluster/losses.ts";
+import { hasLostMap, presentLosses } from "../../brick/cluster/losses.ts";
 import { type Bookmark, type MirrorRecord, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
 import { AnswerGate } from "../../brick/mirror/answer-gate.ts";
@@ -79,8 +79,9 @@ export async function refresh(deps: ServingDeps): Promise<void> {
 }
 
 /** What each session passes on of a volume, though a change of it makes no new revision. */
-export function traitsOf({ name, project, labels, stale }: VolumeRecord) {
-  return { name, project, labels, stale };
+export function traitsOf(state: ClusterState, volume: VolumeRecord) {
+  const { name, project, labels } = volume;
+  return { name, project, labels, hasLosses: presentLosses(state, volume).length > 0 };
 }
 
 /** What a brick knows of a mirror while it serves it, under one epoch and so in one role. */
@@ -159,10 +160,12 @@ export class ServedMirror {
     const name = `${mirrorPrefix}${id.slice(0, 8)}`;
     const uuids = uuidsOf(this.current());
     const state = this.deps.state();
-    const dead = volumesIn(state, lostShards(state)).find(({ uuid }) => uuids.includes(uuid));
+    const dead = uuids
+      .map((uuid) => volumeByUuid(state, uuid)!)
+      .find((it) => hasLostMap(state, it));
     if (dead !== undefined) {
       throw new MirrorFault(
-        `volume ${dead.name} has lost a part of its address map; take it out with \`endisk mirror set --remove\`, and the others go on`,
+        `volume ${dead.name} has lost a part of its address map at the primary, so the secondary keeps the last whole state; run \`endisk mirror failover --force\` at the secondary, or let the other volumes go on with \`endisk mirror set --remove\``,
       );
     }
     const taken = await this.deps.volumes.snapshots.take({ id, name, kind: "mirror", uuids });
@@ -209,7 +212,7 @@ export class ServedMirror {
 
   #traits() {
     const state = this.deps.state();
-    return this.record()?.members.map(({ uuid }) => traitsOf(volumeByUuid(state, uuid)!));
+    return this.record()?.members.map(({ uuid }) => traitsOf(state, volumeByUuid(state, uuid)!));
   }
 
   noteSynced(syncedMs: number): void {

@@ -31,6 +31,7 @@ import {
 import { afterPowerLoss, unitCommands } from "./hosts/unit-commands.ts";
 import { exceededLimit } from "./limits/shares.ts";
 import { mirrorCommands } from "./mirrors/mirror-commands.ts";
+import { withoutLostCopies } from "./mirrors/mirror-losses.ts";
 import { mirrorSessionCommands } from "./mirrors/mirror-session-commands.ts";
 import { mirrorVolumeCommands } from "./mirrors/mirror-volume-commands.ts";
 import { siteCommands } from "./mirrors/site-commands.ts";
@@ -233,7 +234,8 @@ function finish(before: ClusterState, applied: Applied): Applied {
     return applied;
   }
   if (state === before) return applied;
-  const tidy = before.snapshots === state.snapshots ? state : withoutUnusedRecords(state);
+  const sound = withoutLostCopies(before, state);
+  const tidy = before.snapshots === sound.snapshots ? sound : withoutUnusedRecords(sound);
   const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, tidy)));
   assertSuccessor(before, after);
   return { state: { ...after, version: before.version + 1 }, result };

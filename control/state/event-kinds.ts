@@ -103,8 +103,8 @@ export const eventKinds = {
     "mirror_failover_abandoned",
     "mirror_volume_adopted",
     "mirror_copy_removed",
-    "mirror_data_stale",
-    "mirror_data_current",
+    "mirror_data_marked",
+    "mirror_copy_lost",
     "mirror_deleted",
   ],
   SCSI: [

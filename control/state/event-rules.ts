@@ -58,7 +58,7 @@ export function eventsOf(
     ...snapshotEvents(before, after, command),
     ...backupEvents(before, after, command),
     ...retentionEvents(before, after, command),
-    ...mirrorEvents(before, after),
+    ...mirrorEvents(before, after, command),
     ...deletionEvents(before, after, command),
     ...safeguardEvents(before, after),
     ...attachmentEvents(before, after),
@@ -189,12 +189,6 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
   const events: EventDraft[] = [];
   if (old.name !== name) {
     events.push(onVolume(volume, "volume_renamed", `volume ${old.name} is renamed to ${name}`));
-  }
-  if (volume.stale && !old.stale) {
-    const text = `volume ${name} has bytes that its mirror could not copy`;
-    events.push(onVolume(volume, "mirror_data_stale", text, "critical"));
-  } else if (old.stale && !volume.stale) {
-    events.push(onVolume(volume, "mirror_data_current", `volume ${name} has no stale bytes now`));
   }
   if (old.sizeBytes !== volume.sizeBytes) {
     const text = `volume ${name} resized from ${exactSizeText(old.sizeBytes)} to ${exactSizeText(volume.sizeBytes)}`;

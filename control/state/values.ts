@@ -41,6 +41,8 @@ export const mirrorPrefix = "mirror-";
 export const demotionPrefix = "before-demotion-";
 /** Begins the name of the snapshot that keeps what a volume had before a mirror adopted it. */
 export const adoptionPrefix = "before-adoption-";
+/** Begins the name of the snapshot that keeps a secondary's bytes where its primary lost data. */
+export const lossPrefix = "before-loss-";
 /** Begins the name of the snapshot with which a rollback can be undone. */
 export const undoPrefix = "before-rollback-";
 

@@ -55,25 +55,86 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/mirrors/losses.test.ts", [
     {
-      name: "mirror upkeep: trusted bytes are never compared",
-      file: "control/state/mirrors/mirror-session-commands.ts",
-      text: "volumeByUuid(state, member.uuid)!.stale",
-      instead: "false",
-      scenario: "stale bytes that are trusted before the old primary returns become equal there",
-    },
-    {
-      name: "mirror upkeep: a stale secondary asks for further handovers",
-      file: "control/mirror/mirrors.ts",
-      text: "stale !== null || ",
+      name: "mirror upkeep: a secondary marks nothing",
+      file: "brick/mirror/record-applier.ts",
+      text: "checkStored(gateway, await gateway.markLost(offset, lengthBytes));",
       instead: "",
-      scenario: "a planned failover is given up if its own resync finds lost data",
+      scenario:
+        "what the primary loses before it is sent is lost for all readers of the secondary, until it is overwritten",
     },
     {
-      name: "mirror upkeep: a handover goes on after a loss",
-      file: "control/mirror/primary-session.ts",
-      text: "stream.hasSentLoss",
+      name: "mirror upkeep: marks destroy the last copy",
+      file: "control/state/mirrors/mirror-losses.ts",
+      text: "[...after.snapshots, kept]",
+      instead: "after.snapshots",
+      scenario:
+        "what the primary loses before it is sent is lost for all readers of the secondary, until it is overwritten",
+    },
+    {
+      name: "mirror upkeep: marks keep any number of snapshots",
+      file: "control/state/mirrors/mirror-losses.ts",
+      text: ".some(isAtLimit)",
+      instead: ".some(() => false)",
+      scenario: "a primary can make the secondary keep only a few snapshots",
+    },
+    {
+      name: "mirror upkeep: marks cover newer writes",
+      file: "brick/mirror/resync.ts",
+      text: "Math.min(endBytes, read.fault.endBytes)",
+      instead: "endBytes",
+      scenario: "no mark covers what a host writes during the resync",
+    },
+    {
+      name: "mirror upkeep: marks cover unchanged grains",
+      file: "brick/mirror/resync.ts",
+      text: "!(isLost && isUnchanged)",
+      instead: "true",
+      scenario:
+        "a secondary that asks for everything keeps the good bytes that the primary has lost",
+    },
+    {
+      name: "mirror upkeep: repair waits for marks",
+      file: "brick/map/table/grain.ts",
+      text: " && !isMarkedLost(extent)",
+      instead: "",
+      scenario: "marks hold up no drain at the secondary, and need no brick to be read",
+    },
+    {
+      name: "mirror upkeep: marks outlast the loss",
+      file: "control/mirror/served-mirror.ts",
+      text: "presentLosses(state, volume).length > 0",
       instead: "false",
-      scenario: "a planned failover is given up if its own resync finds lost data",
+      scenario: "marks end when the primary finds its data again",
+    },
+    {
+      name: "mirror upkeep: a copy with a lost map stays",
+      file: "control/state/mirrors/mirror-losses.ts",
+      text: 'mirror.role === "secondary" ||',
+      instead: "",
+      scenario: "a copy that has lost its map is made anew, and the hosts of a strict mirror go on",
+    },
+    {
+      name: "mirror upkeep: hosts wait for the new copy after a lost map",
+      file: "control/mirror/primary-session.ts",
+      text: "volumes[at]?.isCopied === false",
+      instead: "false",
+      scenario: "a copy that has lost its map is made anew, and the hosts of a strict mirror go on",
+    },
+    {
+      name: "mirror upkeep: a site with a lost map cannot be demoted",
+      file: "control/state/mirrors/mirror-losses.ts",
+      text: 'mirror.task === "demote"',
+      instead: "false",
+      scenario:
+        "a primary that has lost its map leaves the secondary whole, and gets all back from it",
+    },
+    {
+      name: "mirror upkeep: status hides a refill",
+      file: "control/health/mirrors/mirror-status.ts",
+      text: "if (record.isRefilling)",
+      instead: "if (false)",
+      scenario:
+        "after more losses than can be listed all is compared, and hosts do not wait for that",
     },
     {
       name: "mirror upkeep: lost bytes of the secondary count as zeros",
@@ -85,8 +146,8 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
     {
       name: "mirror upkeep: a secondary does not ask for its losses",
       file: "control/mirror/secondary-session.ts",
-      text: "[...lost, ...unsent]",
-      instead: "unsent",
+      text: "(isNew ? ranges : [])",
+      instead: "[]",
       scenario: "the secondary of an idle mirror asks for what it has lost",
     },
     {
@@ -94,22 +155,8 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
       file: "brick/mirror/resync.ts",
       text: "if (losses.has(grain)) {",
       instead: "if (losses.has(-1)) {",
-      scenario: "what the primary loses before it is sent stays as it was, and is called stale",
-    },
-    {
-      name: "mirror upkeep: the next resync forgets stale bytes",
-      file: "control/mirror/secondary-session.ts",
-      text: "[...lost, ...unsent]",
-      instead: "lost",
-      scenario: "what the primary loses before it is sent stays as it was, and is called stale",
-    },
-    {
-      name: "mirror upkeep: a failback hides stale bytes",
-      file: "control/mirror/secondary-session.ts",
-      text: "[...there, ...lost]",
-      instead: "lost",
       scenario:
-        "stale bytes stay marked through a failover and back, until an operator trusts them",
+        "what the primary loses before it is sent is lost for all readers of the secondary, until it is overwritten",
     },
     {
       name: "mirror upkeep: a secondary asks for ever for what both sites have lost",
@@ -120,6 +167,14 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("test/sim/mirrors/handover.test.ts", [
+    {
+      name: "mirror upkeep: a pending failover ignores new hosts",
+      file: "control/mirror/follower.ts",
+      text: "deps.useOf(uuidsOf(known))",
+      instead: "deps.useOf([])",
+      scenario:
+        "a pending failover is given up for a host that has logged in since, unless told to disconnect",
+    },
     {
       name: "mirror upkeep: a failing mirror begins a planned failover",
       file: "control/mirror/mirror-admin.ts",
@@ -155,6 +210,15 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
       instead: "deps.useOf([])",
       scenario:
         "each command that stops the primary names the hosts that use it, unless told to disconnect",
+    },
+  ]),
+  ...inFile("test/sim/mirrors/mirror-routes.test.ts", [
+    {
+      name: "mirror upkeep: a repeated creation ignores its settings",
+      file: "control/api/mirrors/mirror-changes.ts",
+      text: "differing.length === 0",
+      instead: "true",
+      scenario: "a change keeps what it does not name, and a repeated request takes effect once",
     },
   ]),
   ...inFile("test/sim/mirrors/copies.test.ts", [

@@ -119,7 +119,6 @@ const calls: readonly (readonly [
   ["POST /v1/volumes/{name}/pin", { name: "a", brick: 9 }, 404],
   ["POST /v1/volumes/{name}/limit", { name: "a", iops: 2000, bytesPerSecond: 50 * 2 ** 20 }],
   ["POST /v1/volumes/{name}/limit", { name: "a", iops: 99 }, 400],
-  ["POST /v1/volumes/{name}/trust", { name: "a" }],
   ["POST /v1/volumes/{name}/label", { name: "a", set: { team: "web" } }],
   ["POST /v1/volumes/{name}/label", { name: "a", set: { "no key": "web" } }, 400],
   ["GET /v1/volumes", { label: "team=web" }],

@@ -20,6 +20,8 @@ export interface MirrorRecord {
   readonly revision: number;
   /** At a primary: the secondary can give hosts everything that they were told. */
   readonly isProtected: boolean;
+  /** Until a resync ends: the secondary has lost a volume or much data, or says so. */
+  readonly isRefilling?: boolean;
   /** False at a secondary during a resync. */
   readonly isConsistent: boolean;
   /** The snapshot with the last consistent state of an inconsistent secondary, if it had one. */
@@ -32,6 +34,8 @@ export interface MirrorRecord {
   readonly session: SessionId;
   /** What the serving brick has yet to carry out, for an operator or for the other site. */
   readonly task: MirrorTask | null;
+  /** With the task `failover`: it goes on although hosts are logged in at the other site. */
+  readonly mayDisconnect?: boolean;
   /** Both sites have been the primary at the same time, and no operator has demoted one yet. */
   readonly isSplitBrain: boolean;
   /** With the task `handOver`: what this site goes back to if the failover is abandoned. */

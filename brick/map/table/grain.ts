@@ -15,6 +15,11 @@ export const zeroKey = Buffer.alloc(keyBytes);
  * the same bytes as `zeroKey`, so compare the two by identity.
  */
 export const nothingKey = Buffer.alloc(keyBytes);
+/**
+ * Marks sectors that a mirror's primary has lost. No chunk hashes to this key, so every reader
+ * finds ordinary lost data. Do not modify it.
+ */
+export const lostKey = Buffer.alloc(keyBytes, 0xff);
 
 /** A range of sectors in a grain, and the part of a chunk that holds their data. */
 export interface Extent extends ChunkForm {
@@ -163,6 +168,15 @@ export function mappedSectors(grain: Grain | undefined): number {
  */
 export function hasChunk({ key }: Pick<Extent, "key">): boolean {
   return key !== zeroKey && key !== nothingKey;
+}
+
+export function isMarkedLost({ key }: Pick<Extent, "key">): boolean {
+  return key[0] === lostKey[0] && key.equals(lostKey);
+}
+
+/** Whether the extent has a chunk that was once stored, and that upkeep may copy or rewrite. */
+export function hasStoredChunk(extent: Pick<Extent, "key">): boolean {
+  return hasChunk(extent) && !isMarkedLost(extent);
 }
 
 /** Whether the extent marks unmapped sectors in an overlay (catch-up) table. */

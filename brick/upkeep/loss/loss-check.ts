@@ -2,12 +2,12 @@ import { isDeepStrictEqual } from "node:util";
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { lossChecksOf } from "../../cluster/losses.ts";
+import { lossChecksOf, shardLosses } from "../../cluster/losses.ts";
 import type { FoundLoss } from "../../cluster/records/loss-records.ts";
 import type { MapService } from "../../map/map-service.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
-import { hasChunk } from "../../map/table/grain.ts";
+import { hasChunk, isMarkedLost } from "../../map/table/grain.ts";
 import { formKeyOf, type HeldChunk } from "../../map/table/stored-parts.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -117,6 +117,9 @@ export class LossCheck {
    * Notes that no brick seems to have this chunk. A loss check decides if it is lost or garbage.
    */
   suspect(key: Buffer): void {
+    // The resync that has made a mark has begun a round, and each further one causes a resync.
+    if (isMarkedLost({ key }) && shardLosses(this.#deps.state()).some(({ chunks }) => chunks > 0))
+      return;
     const nowMs = this.#deps.platform.clock.nowMs();
     const isOld = nowMs - this.#suspectedSinceMs >= suspectedKeptMs;
     if (isOld || this.#suspected.size >= suspectedKeysMax) this.#suspected.clear();

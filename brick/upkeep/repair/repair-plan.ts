@@ -8,7 +8,7 @@ import {
 import { domainsOf, isLasting } from "../../cluster/placement/failure-domain.ts";
 import { repairPlacement, takesNew } from "../../cluster/placement/placement.ts";
 import { compare, isShort, type Redundancy, stays } from "../../cluster/placement/redundancy.ts";
-import { type Extent, hasChunk, holdersMax } from "../../map/table/grain.ts";
+import { type Extent, hasStoredChunk, holdersMax } from "../../map/table/grain.ts";
 import { copyBytesOf, formKeyOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
@@ -89,7 +89,7 @@ export function planRepairs(
 export function extentsByChunk(extents: readonly Extent[]): Iterable<readonly Extent[]> {
   const byKey = new Map<string, Extent[]>();
   for (const extent of extents) {
-    if (!hasChunk(extent)) continue;
+    if (!hasStoredChunk(extent)) continue;
     const name = formKeyOf(extent).toString("latin1");
     const same = byKey.get(name);
     if (same === undefined) byKey.set(name, [extent]);

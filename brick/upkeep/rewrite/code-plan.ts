@@ -2,7 +2,7 @@ import { compressChunk } from "../../chunk/compression.ts";
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
 import { type Code, changesForm, costOf, widthOf } from "../../cluster/volume-codes.ts";
-import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
+import { type Extent, hasStoredChunk, isAsWritten } from "../../map/table/grain.ts";
 import { copyBytesOf, formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
 import { sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
@@ -60,7 +60,7 @@ export function planCoding(
   options: DefragOptions,
 ): { counts: CodeCounts; chunks: NewChunk[] } {
   const extentsOf = (some: readonly ReadRecord[]) =>
-    some.flatMap(({ value }) => value.extents.filter(hasChunk));
+    some.flatMap(({ value }) => value.extents.filter(hasStoredChunk));
   const cold = records.filter(({ value }) => value.op <= coldOp);
   const coldKeys = new Set(extentsOf(cold).map(({ key }) => keyName(key)));
   const nameOf = (extent: Extent) => `${keyName(formKeyOf(extent))}${hasForm(code, extent)}`;

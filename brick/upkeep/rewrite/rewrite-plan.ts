@@ -3,7 +3,7 @@ import { unitSectors } from "../../crypt/xts.ts";
 import { recordBytesInBatch } from "../../log/batch-format.ts";
 import {
   type Extent,
-  hasChunk,
+  hasStoredChunk,
   layOver,
   plainKeyOf,
   withForm,
@@ -50,7 +50,7 @@ export type StoredChunk = NewChunk & HeldChunk;
 /** The chunks that these records of one grain reference, by `sourceName`. */
 export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, Source> {
   const sources = new Map<string, Source>();
-  for (const extent of records.flat().filter(hasChunk)) {
+  for (const extent of records.flat().filter(hasStoredChunk)) {
     const { key, holders, keyDomain, chunkSector, chunkSectors: sectorCount } = extent;
     const firstSector = extent.firstSector - chunkSector;
     const name = sourceName(plainKeyOf(extent), firstSector);
@@ -153,7 +153,8 @@ export function planPack(
   const [first] = present;
   if (first === undefined) return null;
   const { firstSector, keyDomain } = first;
-  if (present.some((extent) => !hasChunk(extent) || extent.keyDomain !== keyDomain)) return null;
+  if (present.some((extent) => !hasStoredChunk(extent) || extent.keyDomain !== keyDomain))
+    return null;
   const span = { firstSector, sectorCount: endOf(present.at(-1)!) - firstSector };
   const parts = present.map((extent) => {
     const source = sources.get(sourceNameOf(extent))!;

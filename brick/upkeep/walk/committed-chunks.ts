@@ -2,7 +2,7 @@ import { pastBranch } from "../../cluster/branch-numbers.ts";
 import type { MapRecord } from "../../cluster/placement/redundancy.ts";
 import { type Entry, newChunksOf } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
-import { decodeGrain, hasChunk } from "../../map/table/grain.ts";
+import { decodeGrain, hasStoredChunk } from "../../map/table/grain.ts";
 import { fragmentIndexOf, type HeldChunk } from "../../map/table/stored-parts.ts";
 import { recordOfHint } from "./fitting-hints.ts";
 
@@ -19,12 +19,14 @@ export function committedChunks(
   if (kind === "rewrite") {
     return entry.rewritten.map(({ generation, record }) => {
       const value = decodeGrain(record)!;
-      const chunks = value.extents.filter(hasChunk);
+      const chunks = value.extents.filter(hasStoredChunk);
       return { branch: generation === 0 ? branch : pastBranch(branch), generation, value, chunks };
     });
   }
   if (kind !== "rehint")
-    return [{ branch, generation: 0, value: entry, chunks: newChunksOf(entry) }];
+    return [
+      { branch, generation: 0, value: entry, chunks: newChunksOf(entry).filter(hasStoredChunk) },
+    ];
   return entry.hints.flatMap((hint) => {
     const value = recordOfHint(replica, branch, hint);
     if (value === undefined) return [];

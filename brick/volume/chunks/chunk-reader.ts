@@ -10,6 +10,7 @@ import { expandChunk } from "../../chunk/compression.ts";
 import { isIntact } from "../../chunk/fragment.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
+import { isMarkedLost } from "../../map/table/grain.ts";
 import type { SizedChunk } from "../../map/table/stored-parts.ts";
 import { type Keyed, KeyTable } from "../../memory/key-table.ts";
 import { LentMemory } from "../../memory/lent-memory.ts";
@@ -172,7 +173,7 @@ export class ChunkReader {
       search.asked.add(brick);
       this.#queue(search, brick);
     } else if (search.inFlight === 0) {
-      const lost = allAnswered(this.#context.state(), search.without);
+      const lost = isMarkedLost(search) || allAnswered(this.#context.state(), search.without);
       this.#end(search, { ok: false, fault: lost ? "lost" : "away" });
     }
   }

@@ -11,7 +11,7 @@ import type { Reads } from "./gateway-reads.ts";
 import type { Origin } from "./operation.ts";
 import { type PieceSource, UnmapPieces, WritePieces } from "./piece-source.ts";
 import type { RangeLock } from "./range-lock.ts";
-import { crossesGrains, groupStored, splitAtomic, splitWrite } from "./split.ts";
+import { crossesGrains, groupStored, lostPiece, splitAtomic, splitWrite } from "./split.ts";
 import type { Access } from "./unit-check.ts";
 
 /** Describes a command that changes the volume: the ranges to lock and the data to write. */
@@ -52,6 +52,11 @@ export function writeOf(
 export function unmapOf(offsetBytes: number, lengthBytes: number, access: Access): Change {
   const source = new UnmapPieces(offsetBytes, lengthBytes);
   return { kind: "unmap", lengthBytes, source, access, locks: { offsetBytes, lengthBytes } };
+}
+
+export function lossOf(offsetBytes: number, lengthBytes: number): Change {
+  const source = new WritePieces(() => [lostPiece(offsetBytes, lengthBytes)]);
+  return { ...unmapOf(offsetBytes, lengthBytes, "write"), source };
 }
 
 type AtomicCommand = Extract<VolumeChange, { type: "writeAtomic" | "compareAndWrite" | "orWrite" }>;

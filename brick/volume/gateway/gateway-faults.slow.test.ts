@@ -35,7 +35,11 @@ test("a chunk counts as lost only when every brick has answered that it lacks it
   cluster.revive(away);
   const missingBefore = bench.stats.missingCopyReads;
   const lost = await read(bench, 4096, 4096);
-  assert.deepEqual(!lost.ok && lost.fault, { code: "lost", offsetBytes: 4096 });
+  assert.deepEqual(!lost.ok && lost.fault, {
+    code: "lost",
+    offsetBytes: 4096,
+    endBytes: large.length,
+  });
   assert.ok(bench.stats.missingCopyReads - missingBefore >= holders.length);
 });
 

@@ -433,7 +433,8 @@ export class Reads implements ChunkReceiver {
       const offsetBytes = part.grain * grainBytes + extent.firstSector * sectorBytes;
       const lostAt = Math.max(part.read.offsetBytes, offsetBytes);
       this.#attached.noteLost(extent.key);
-      part.read.fail({ code: "lost", offsetBytes: lostAt });
+      const endBytes = offsetBytes + extent.sectorCount * sectorBytes;
+      part.read.fail({ code: "lost", offsetBytes: lostAt, endBytes });
       return;
     }
     if (fault === "lost") (part.lostKeys ??= new Set()).add(name);

@@ -12,13 +12,14 @@ import {
   type VolumeResult,
 } from "../volume-command.ts";
 import { AttachedVolume, type GatewayDeps } from "./attached-volume.ts";
-import { atomicWriteOf, type Change, copyOf, unmapOf, writeOf } from "./change.ts";
+import { atomicWriteOf, type Change, copyOf, lossOf, unmapOf, writeOf } from "./change.ts";
 import { mayCarry } from "./copy-carrier.ts";
 import { CrossShardWrites } from "./cross-shard-writes.ts";
 import { Allocations } from "./gateway-allocation.ts";
 import { type Abandonable, Reads } from "./gateway-reads.ts";
 import { Writes } from "./gateway-writes.ts";
 import { type EndReason, type Origin, unavailable } from "./operation.ts";
+import { crossesGrains } from "./split.ts";
 import { refusalUnder } from "./unit-check.ts";
 import { VolumeCut } from "./volume-cut.ts";
 
@@ -105,6 +106,14 @@ export class Gateway extends VolumeCommands<Origin> {
     const fault = this.#rangeFault(offsetBytes, lengthBytes);
     if (fault !== null) return Promise.resolve({ ok: false, fault });
     return this.#writes.run(unmapOf(offsetBytes, lengthBytes, "erase"), ours);
+  }
+
+  /** Makes sectors of one grain read as lost until they are overwritten, like SCSI's WR_UNCOR. */
+  markLost(offsetBytes: number, lengthBytes: number): Promise<VolumeDone> {
+    if (lengthBytes === 0 || crossesGrains(offsetBytes, lengthBytes)) return tooLong;
+    const fault = this.#rangeFault(offsetBytes, lengthBytes);
+    if (fault !== null) return Promise.resolve({ ok: false, fault });
+    return this.#writes.run(lossOf(offsetBytes, lengthBytes), ours);
   }
 
   /**

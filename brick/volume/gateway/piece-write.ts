@@ -6,6 +6,7 @@ import { openPin } from "../../cluster/placement/pins.ts";
 import { copiesNeeded } from "../../cluster/placement/redundancy.ts";
 import type { GroupPart, MapChange } from "../../map/messages/group.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
+import { lostKey } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -89,6 +90,11 @@ export class PieceWrite {
     if (piece.part !== undefined) {
       stats.piecesReferenced += 1;
       this.#refer(piece.part);
+      return;
+    }
+    if (piece.isLost) {
+      const { gcEpoch } = this.#owner.attached.state();
+      this.#commit({ key: lostKey, holders: [], inline: null, gcEpoch });
       return;
     }
     if (piece.data === null) {

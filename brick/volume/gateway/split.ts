@@ -121,6 +121,12 @@ export function splitUnmap(offsetBytes: number, lengthBytes: number): Piece[] {
   return pieces;
 }
 
+/** The piece that marks a range within one grain as lost. */
+export function lostPiece(offsetBytes: number, lengthBytes: number): Piece {
+  const grain = Math.floor(offsetBytes / grainBytes);
+  return { ...partOfGrain(grain, offsetBytes % grainBytes, lengthBytes, null), isLost: true };
+}
+
 /** Splits a reference to consecutive sectors of a chunk at the target's grain boundaries. */
 export function splitReference(
   offsetBytes: number,

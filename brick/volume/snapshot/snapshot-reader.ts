@@ -147,6 +147,15 @@ export class SnapshotReader implements SnapshotSource {
     return read;
   }
 
+  /** The extents that overlap a range within one grain. */
+  async extentsIn(offsetBytes: number, lengthBytes: number): Promise<Extent[]> {
+    const firstGrain = Math.floor(offsetBytes / grainBytes);
+    const first = (offsetBytes % grainBytes) / sectorBytes;
+    const end = first + lengthBytes / sectorBytes;
+    const extents = (await this.#map.extents({ firstGrain, grainCount: 1 })).get(firstGrain) ?? [];
+    return extents.filter((it) => it.firstSector < end && first < it.firstSector + it.sectorCount);
+  }
+
   /**
    * Whether the snapshot still exists in an up-to-date cluster state. If so, all earlier reads are
    * valid. Rejects if the control plane is unreachable.

@@ -44,7 +44,7 @@ export function eventsAt(viewpoint: Viewpoint): EventLog {
 /** The problems of a volume whose texts name nothing but that volume, its snapshots and bricks. */
 const plainCodes: ReadonlySet<string> = new Set([
   "data_lost",
-  "data_stale",
+  "data_incomplete",
   "volume_nearly_full",
   "snapshot_late",
   "limit_near",

@@ -92,7 +92,7 @@ test("every route admits exactly the roles that the policy names, and audits the
 /** The routes that are open to projects, stated apart from the table of routes. */
 const forProjects = [
   /^GET \/v1\/(?:overview|live|events|jobs|codes|projects|projects\/\{name\})$/,
-  /^\w+ \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|journals|hosts|session)\b(?!.*\/(?:pin|move|trust|digests|limits?)$)/,
+  /^\w+ \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|journals|hosts|session)\b(?!.*\/(?:pin|move|digests|limits?)$)/,
 ];
 
 test("a project's token is admitted to exactly the routes that the policy names", async (t) => {

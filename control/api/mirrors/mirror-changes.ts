@@ -1,4 +1,9 @@
-import { isSynchronous, type MirrorSettings } from "../../../brick/cluster/records/mirrors.ts";
+import { isDeepStrictEqual } from "node:util";
+import {
+  isSynchronous,
+  type MirrorRecord,
+  type MirrorSettings,
+} from "../../../brick/cluster/records/mirrors.ts";
 import { optionsOf } from "../../health/mirrors/mirror-status.ts";
 import type { MirrorWanted } from "../../mirror/mirror-admin.ts";
 import { mirrorSettings } from "../../state/mirrors/mirror-schema.ts";
@@ -70,4 +75,26 @@ export function changedMembers(
   return [...uuids].map((uuid) => {
     return { uuid, isRemoteSync: mode === "network-sync" && waiting.includes(uuid) };
   });
+}
+
+/** Throws a `Refusal` unless the mirror that has the wanted id is just as wanted. */
+export function checkRepeat(known: MirrorRecord, wanted: MirrorWanted): void {
+  const { id, name } = known;
+  if (name !== wanted.name || known.site !== wanted.site)
+    throw new Refusal("exists", `mirror ${name} has the id ${id}: choose another id`);
+  const fieldsOf = (settings: MirrorSettings, members: MirrorWanted["volumes"]) =>
+    Object.entries({
+      ...optionsOf(settings),
+      volumes: new Set(members.map(({ uuid }) => uuid)),
+      remoteSync: new Set(members.flatMap(({ uuid, isRemoteSync }) => (isRemoteSync ? uuid : []))),
+    });
+  const has = new Map(fieldsOf(known.settings, known.members));
+  const differing = fieldsOf(wanted.settings, wanted.volumes).flatMap(([field, value]) =>
+    isDeepStrictEqual(has.get(field), value) ? [] : field,
+  );
+  if (differing.length === 0) return;
+  throw new Refusal(
+    "exists",
+    `mirror ${name} exists, and differs in ${differing.join(", ")}; change it with \`endisk mirror set\``,
+  );
 }

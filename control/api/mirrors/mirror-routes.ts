@@ -17,7 +17,7 @@ import { byName } from "../admin/views.ts";
 import { about, listOf } from "../resources/fields.ts";
 import { type Mirror, mirror, mirrorOptions } from "../resources/mirror-resources.ts";
 import { idField } from "../snapshots/snapshot-routes.ts";
-import { changedMembers, changedSettings } from "./mirror-changes.ts";
+import { changedMembers, changedSettings, checkRepeat } from "./mirror-changes.ts";
 
 const named = z.object({ name: mirrorName });
 const volumes = z.array(volumeName).max(snapshotVolumesMax);
@@ -57,14 +57,11 @@ export const mirrorRoutes = {
         throw new Refusal("not_found", `there is no site ${to}; see \`endisk site list\``);
       }
       const known = admin.state.mirrors[id];
-      if (known === undefined) {
-        const settings = changedSettings(mirrorSettingsDefault, given);
-        const volumes = changedMembers(admin, [], settings, { ...given, add });
-        const wanted = { id, name, site, settings, volumes, compareAll: false };
-        await carryOut(admin, (submit) => admin.node.mirrors.set(wanted, submit));
-      } else if (known.name !== name || known.site !== site) {
-        throw new Refusal("exists", `mirror ${known.name} has the id ${id}: choose another id`);
-      }
+      const settings = changedSettings(mirrorSettingsDefault, given);
+      const volumes = changedMembers(admin, [], settings, { ...given, add });
+      const wanted = { id, name, site, settings, volumes, compareAll: false };
+      if (known !== undefined) checkRepeat(known, wanted);
+      else await carryOut(admin, (submit) => admin.node.mirrors.set(wanted, submit));
       return showMirror(admin, name);
     },
   }),

@@ -55,10 +55,6 @@ export const mirror = z
           "at a secondary: its project at the primary, if that differs; empty for none",
         ),
         lostBytes: about(bytes.optional(), "what no brick of this site has any more"),
-        staleBytes: about(
-          bytes.optional(),
-          "what may be out of date here, as the primary had lost it",
-        ),
       }),
     ),
     servedBy: about(brickNumber.optional(), "absent while no brick serves it"),
@@ -66,6 +62,10 @@ export const mirror = z
     protected: about(
       z.boolean().optional(),
       "at the primary of a synchronous mirror: the guarantee of its mode holds",
+    ),
+    refilling: about(
+      z.boolean().optional(),
+      "the secondary has lost a volume or much data, and gets them anew",
     ),
     lagSeconds: about(
       rate.optional(),

@@ -214,14 +214,6 @@ export const volumeRoutes = {
     reply: volume,
     act: (admin, input) => admin.changeVolume({ type: "limitVolume", ...input }),
   }),
-  "POST /v1/volumes/{name}/trust": route({
-    summary: "Take for good the bytes of a volume that its mirror could not copy",
-    role: "operator",
-    commands: ["volume trust"],
-    input: z.object({ name }),
-    reply: volume,
-    act: (admin, { name }) => admin.changeVolume({ type: "trustVolume", name }),
-  }),
   "POST /v1/volumes/{name}/label": route({
     summary: "Set or remove labels of a volume; the others stay",
     role: "operator",

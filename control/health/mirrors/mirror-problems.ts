@@ -58,10 +58,10 @@ export const mirrorRules = {
   },
   mirror_unprotected: {
     applies: (mirror) => mirror.protected === false,
-    words: ({ name, site, atRisk }) => ({
-      what: `mirror ${name} is unprotected: a failover to ${site} would lose ${atRisk}`,
+    words: ({ name, site, atRisk, settings }) => ({
+      what: `mirror ${name} is unprotected${settings.strict ? ", although it is strict" : ""}: a failover to ${site} would lose ${atRisk}`,
       doing: "hosts are answered without the secondary, until a resync has completed",
-      advice: `\`endisk mirror status ${name}\` shows how far the resync is`,
+      advice: `\`endisk mirror status ${name}\` shows how far the resync is; if it does not end, check site ${site}`,
     }),
   },
   mirror_behind: {

@@ -1,6 +1,5 @@
 import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { presentLosses } from "../../../brick/cluster/losses.ts";
-import { bytesIn } from "../../../brick/cluster/records/loss-records.ts";
 import {
   isSynchronous,
   type MirrorMember,
@@ -69,6 +68,7 @@ function mirrorView(facts: MirrorFacts, record: MirrorRecord, report?: MirrorRep
     servedBy: holderOf(state, record)?.brick || undefined,
     connected: report?.isConnected ?? false,
     protected: isPromising ? record.isProtected : undefined,
+    refilling: record.isRefilling || undefined,
     lagSeconds: lagMs === null ? undefined : Math.round(lagMs) / 1000,
     syncedAt: lagMs === null ? undefined : timeOf(Math.max(0, wallMs - lagMs)),
     atRisk: atRiskText(record, lagMs),
@@ -90,7 +90,7 @@ function memberView(
   member: MirrorMember,
 ): Mirror["volumes"][number] {
   const volume = volumeByUuid(state, member.uuid);
-  const { name = member.uuid, project = "", stale } = volume ?? {};
+  const { name = member.uuid, project = "" } = volume ?? {};
   const { nameThere = name, projectThere = "" } = member;
   const lostBytes =
     volume && presentLosses(state, volume).reduce((sum, { bytes }) => sum + bytes, 0);
@@ -99,7 +99,6 @@ function memberView(
     ...(nameThere !== name && { nameThere }),
     ...(role === "secondary" && projectThere !== project && { projectThere }),
     ...(lostBytes && { lostBytes }),
-    ...(stale && { staleBytes: bytesIn(stale) }),
   };
 }
 
@@ -119,11 +118,9 @@ function stateOf(record: MirrorRecord, view: Omit<Mirror, "state">): Mirror["sta
   // A demoted site keeps its bookmarks until a resync has undone what it wrote alone.
   const hasOwnWrites =
     record.role === "secondary" && record.members.some(({ bookmark }) => bookmark);
-  const isResyncing = view.resync !== undefined || !record.isConsistent;
+  const isResyncing = view.resync !== undefined || !record.isConsistent || record.isRefilling;
   if (isResyncing || isDue || hasOwnWrites) return "resyncing";
-  return view.volumes.some(({ lostBytes, staleBytes }) => lostBytes ?? staleBytes)
-    ? "damaged"
-    : "ok";
+  return view.volumes.some(({ lostBytes }) => lostBytes) ? "damaged" : "ok";
 }
 
 export function isInFirstCopy({ volumes }: Pick<Mirror, "volumes">): boolean {
@@ -157,6 +154,7 @@ function atRiskText(record: MirrorRecord, lagMs: number | null): string {
   const promised = settings.mode === "network-sync" ? "almost no" : "no";
   const recent = `the writes of the last ${durationText(Math.max(1000, lagMs))}`;
   if (members.some(({ isCopied }) => !isCopied)) return `${recent}, and volumes not yet copied`;
+  if (record.isRefilling) return `${recent}, and what the secondary says that it has lost`;
   if (!isSynchronous(settings.mode)) return recent;
   // Only the primary knows whether it has begun to answer without the secondary.
   if (role === "secondary") return `at most ${recent}`;

@@ -17,6 +17,7 @@ import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { bricksText, counted, listText } from "../../state/counted-text.ts";
 import { mirrorUsing } from "../../state/mirrors/mirror-rules.ts";
 import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
+import { lossPrefix } from "../../state/values.ts";
 import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "../health-input.ts";
 import { downBricks } from "../safety.ts";
 import { riddanceText } from "./copy-limit.ts";
@@ -27,24 +28,20 @@ const rangesNamedMax = 16;
 const snapshotsNamedMax = 8;
 
 export function lossProblems(facts: HealthInput): Finding[] {
-  return [...lostMaps(facts), ...lostChunks(facts), ...staleBytes(facts)];
+  return [...lostMaps(facts), ...lostChunks(facts), ...incompleteCopies(facts)];
 }
 
-function staleBytes(facts: HealthInput): Finding[] {
-  return Object.values(facts.state.volumes).flatMap(({ name, uuid, stale }): Finding | [] => {
-    if (stale === undefined) return [];
-    const isFollowing = mirrorOf(facts.state, uuid)?.role === "secondary";
-    return {
-      code: "data_stale",
-      subject: `volume ${name}`,
-      what: `volume ${name} may have old data at ${rangesText(stale, 0)}: its mirror could not copy them`,
-      sinceMs: notedAt(facts, "mirror_data_stale", `volume ${name}`),
-      doing: "these bytes read as they last arrived here, or as zeros, and without an error",
-      advice: isFollowing
-        ? "do what `endisk status` says at the primary site, and this one follows"
-        : `check or restore the files there, and then run \`endisk volume trust ${name}\``,
-    };
-  });
+function incompleteCopies({ state }: HealthInput): Finding[] {
+  const incomplete = Object.values(state.volumes).filter(({ isIncomplete }) => isIncomplete);
+  return incomplete.map(({ name }) => ({
+    code: "data_incomplete",
+    subject: `volume ${name}`,
+    what: `volume ${name} is a copy that its mirror has never completed`,
+    sinceMs: 0,
+    doing: "what has not arrived reads as zeros, and without an error",
+    advice:
+      "copy out what is of use and delete it, or let a mirror complete it with `endisk site offer`",
+  }));
 }
 
 /** Reports that END is still checking for lost data, after disk damage or the loss of a brick. */
@@ -83,7 +80,7 @@ function lostMaps(facts: HealthInput): Finding[] {
     what: `${volumeText(state, uuid, name)} and its snapshots have lost data for good: all replicas of a part of its address map are gone`,
     sinceMs: notedAt(facts, "data_lost", `volume ${name}`),
     doing: "reads of that part fail with a medium error, and writes to it are not carried out",
-    advice: `restore a backup as a new volume, or copy what can be read; then ${riddanceText(state, uuid)}. \`endisk rescue\` can read the folder of a removed brick`,
+    advice: `${mirrorOf(state, uuid) ? "force a failover at its mirror's other site, or " : ""}restore a backup as a new volume, or copy what can be read; then ${riddanceText(state, uuid)}. \`endisk rescue\` can read the folder of a removed brick`,
     isCause: [`loss in ${uuid}`],
   }));
 }
@@ -136,12 +133,13 @@ function lostChunks({ state }: HealthInput): Finding[] {
 
 function mendingAdvice(state: ClusterState, uuid: string): string {
   const mirror = mirrorOf(state, uuid);
+  const kept = snapshotsOf(state, uuid).findLast(({ name }) => name.startsWith(lossPrefix));
+  const older = kept ? `; snapshot ${kept.name} may have them, perhaps out of date` : "";
   if (mirror?.role === "secondary")
-    return `wait until mirror ${mirror.name} has fetched these bytes from its primary`;
-  const usual =
-    "restore the volume or the files there from a backup or an intact snapshot, or overwrite or trim these bytes";
+    return `wait until mirror ${mirror.name} has fetched these bytes from its primary, or mend them there if it has lost them too${older}`;
+  const usual = `restore the volume or the files there from a backup or an intact snapshot, or overwrite or trim these bytes${older}`;
   if (mirror === undefined) return usual;
-  return `fail mirror ${mirror.name} over, if \`endisk status\` at its other site names no stale or lost bytes: that mends both sites. Otherwise ${usual}`;
+  return `fail mirror ${mirror.name} over, if \`endisk status\` at its other site names no lost bytes: that mends both sites. Otherwise ${usual}`;
 }
 
 /** Describes the data lost from a volume's snapshots and journal; null if there is none. */

@@ -1,19 +1,30 @@
-import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  snapshotById,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
+import { hasLostMap } from "../../../brick/cluster/losses.ts";
 import {
   isSynchronous,
   type MirrorRecord,
   memberOf,
   uuidsOf,
 } from "../../../brick/cluster/records/mirrors.ts";
+import type { Command } from "../commands.ts";
 import type { EventKind } from "../event-kinds.ts";
 import type { EventDraft, Severity } from "../events.ts";
 import { volumesText } from "../snapshots/event-rules-snapshots.ts";
 import { unfinishedCopies } from "./mirror-copies.ts";
+import { lossSnapshotsMax } from "./mirror-losses.ts";
 
 type Change = readonly [kind: EventKind, severity: Severity, text: string];
 
 /** Events about mirrors. Resyncs and bookmarks log none, or they would flood the log. */
-export function mirrorEvents(before: ClusterState, after: ClusterState): EventDraft[] {
+export function mirrorEvents(
+  before: ClusterState,
+  after: ClusterState,
+  command?: Command,
+): EventDraft[] {
   if (before.mirrors === after.mirrors) return [];
   return Object.values({ ...before.mirrors, ...after.mirrors }).flatMap(({ id, name }) => {
     const [old, now] = [before.mirrors[id], after.mirrors[id]];
@@ -23,8 +34,8 @@ export function mirrorEvents(before: ClusterState, after: ClusterState): EventDr
         ? [["mirror_deleted", "info", "deleted; its complete volumes stay"]]
         : old === undefined
           ? [["mirror_created", "info", `created: ${shapeText(after, now)}`]]
-          : changesOf(after, old, now);
-    if (old !== undefined) changes.push(...copyChanges(before, old, now));
+          : changesOf(after, old, now, command);
+    if (old !== undefined) changes.push(...copyChanges(before, after, old, now));
     const subject = `mirror ${name}`;
     return changes.map(([kind, severity, text]) => {
       return { kind, severity, subject, text: `${subject} ${text}` };
@@ -32,10 +43,25 @@ export function mirrorEvents(before: ClusterState, after: ClusterState): EventDr
   });
 }
 
-function copyChanges(before: ClusterState, old: MirrorRecord, now?: MirrorRecord): Change[] {
-  const left = unfinishedCopies(old).filter(({ id }) => !memberOf(now, id));
+function copyChanges(
+  before: ClusterState,
+  after: ClusterState,
+  old: MirrorRecord,
+  now?: MirrorRecord,
+): Change[] {
+  const lost = old.members.filter(({ id, uuid }) => {
+    const volume = volumeByUuid(after, uuid);
+    return (
+      now && now.role !== "primary" && !memberOf(now, id) && volume && hasLostMap(after, volume)
+    );
+  });
+  const left = unfinishedCopies(old).filter((it) => !memberOf(now, it.id) && !lost.includes(it));
   const adopted = now?.members.filter(({ id, adoption }) => adoption && !memberOf(old, id)) ?? [];
   return [
+    ...lost.map(({ uuid }): Change => {
+      const text = `has lost a part of the map of ${volumesText(before, [uuid])}, and copies it anew; allow its hosts again, and then destroy ${volumesText(after, [uuid])}`;
+      return ["mirror_copy_lost", "critical", text];
+    }),
     ...left.map(({ uuid, adoption }): Change => {
       const fate = adoption ? "has its own data again" : "is deleted";
       return [
@@ -50,7 +76,12 @@ function copyChanges(before: ClusterState, old: MirrorRecord, now?: MirrorRecord
   ];
 }
 
-function changesOf(state: ClusterState, old: MirrorRecord, now: MirrorRecord): Change[] {
+function changesOf(
+  state: ClusterState,
+  old: MirrorRecord,
+  now: MirrorRecord,
+  command?: Command,
+): Change[] {
   const changes: Change[] = [];
   const chosen = ({ settings, members }: MirrorRecord) =>
     JSON.stringify([settings, members.map(({ uuid, isRemoteSync }) => [uuid, isRemoteSync])]);
@@ -65,10 +96,18 @@ function changesOf(state: ClusterState, old: MirrorRecord, now: MirrorRecord): C
   if (now.isSplitBrain && !old.isSplitBrain) {
     changes.push(["mirror_split_brain", "critical", "has had two primaries; demote one of them"]);
   }
+  if (command?.type === "endResync" && command.hasMarkedData && !old.isConsistent) {
+    const kept = snapshotById(state, old.recovery ?? "");
+    const fate = kept
+      ? `snapshot ${kept.name} keeps what this site had there`
+      : `no further snapshot keeps what this site had there, as ${lossSnapshotsMax} are the limit`;
+    changes.push(["mirror_data_marked", "critical", `has lost data at its primary; ${fate}`]);
+  }
   const goal =
     old.task === "failover" ? "primary" : old.task === "handOver" ? "secondary" : now.role;
   if (now.task === null && now.role !== goal) {
-    const text = "has given up a planned failover, which was cancelled or could not end";
+    const why = command?.type === "abandonFailover" && command.why;
+    const text = `has given up a planned failover: ${why || "it was cancelled or could not end"}`;
     changes.push(["mirror_failover_abandoned", "warning", text]);
   }
   if (old.role !== now.role) {

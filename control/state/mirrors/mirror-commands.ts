@@ -81,6 +81,7 @@ export const mirrorCommands = {
     task: z.enum(["failover", "forcedFailover", "handOver", "demote", "delete"]),
     /** With `handOver`: the term that the other site knows, so that a late request is refused. */
     term: claimedTerm.optional(),
+    mayDisconnect: z.boolean().optional(),
   }),
   /** Records that the other site is no secondary either. */
   noteSplitBrain: plainCommand(noteSplitBrain, {
@@ -310,13 +311,14 @@ function createMirrorVolume(
 }
 
 function setMirrorTask(state: ClusterState, command: CommandOf<"setMirrorTask">): Applied {
-  const { id, task, term = 0 } = command;
+  const { id, task, term = 0, mayDisconnect = false } = command;
   const mirror = state.mirrors[id];
   if (mirror === undefined) return unknownMirror(state, id);
   const { name, role } = mirror;
   const refused = (code: CommandFault["code"], why: string) =>
     refuse(state, code, `mirror ${name} ${why}`);
-  if (mirror.task === task) return refused("no_change", "is doing that already");
+  const isAsBefore = task !== "failover" || mirror.mayDisconnect === mayDisconnect;
+  if (mirror.task === task && isAsBefore) return refused("no_change", "is doing that already");
   if (mirror.task === "delete") return refused("not_now", "is being deleted");
   const asked = { ...mirror, task, isProtected: false, revision: mirror.revision + 1 };
   if (task === "delete") {
@@ -330,7 +332,7 @@ function setMirrorTask(state: ClusterState, command: CommandOf<"setMirrorTask">)
     if (role === "primary") return refused("no_change", "is the primary here already");
     if (mirror.task === "forcedFailover") return refused("no_change", "is failing over already");
     if (role === "fenced" || mirror.members.some(({ isCopied }) => isCopied)) {
-      return done(withMirror(state, asked));
+      return done(withMirror(state, { ...asked, mayDisconnect }));
     }
     return refused("not_now", "cannot fail over before its first copy is complete");
   }

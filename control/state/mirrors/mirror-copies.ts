@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from "node:util";
 import {
   type ClusterState,
   snapshotById,
@@ -7,7 +6,6 @@ import {
   volumeCalled,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
-import type { ByteRange } from "../../../brick/cluster/records/loss-records.ts";
 import {
   type MirrorMember,
   type MirrorRecord,
@@ -97,21 +95,10 @@ export function offeredVolume(
   return untilMs !== undefined && state.wallTimeMs < untilMs ? volume : undefined;
 }
 
-export function withStale(
-  state: ClusterState,
-  uuid: string,
-  stale: readonly ByteRange[] = [],
-): ClusterState {
-  const { stale: before = [], ...volume } = volumeByUuid(state, uuid)!;
-  if (isDeepStrictEqual(before, stale)) return state;
-  return withVolume(state, stale.length === 0 ? volume : { ...volume, stale });
-}
-
-/** Returns why a planned failover would give hosts stale bytes here, or null if it would not. */
-export function staleObstacle(state: ClusterState, { members }: MirrorRecord): string | null {
-  const volume = members.map(({ uuid }) => volumeByUuid(state, uuid)).find((it) => it?.stale);
-  if (volume === undefined) return null;
-  return `volume ${volume.name} has stale bytes here, which \`endisk status\` names; mend them at the other site, or accept them by running \`endisk mirror demote\` there first`;
+/** Clears `isIncomplete`, because a mirror has adopted the volume and copied all of it. */
+export function withCompleteCopy(state: ClusterState, uuid: string): ClusterState {
+  const { isIncomplete, ...volume } = volumeByUuid(state, uuid)!;
+  return isIncomplete ? withVolume(state, volume) : state;
 }
 
 /** The members of which this site has only a copy that was never complete. */
@@ -121,7 +108,7 @@ export function unfinishedCopies({ role, members }: MirrorRecord): MirrorMember[
 
 /**
  * Deletes the unfinished copies that have left the mirror since it was `before`. They can be
- * undeleted for `keepMs`, and are marked as stale. An adopted volume gets its own data back.
+ * undeleted for `keepMs`, and are marked as incomplete. An adopted volume gets its own data back.
  */
 export function withoutUnfinishedCopies(
   state: ClusterState,
@@ -133,7 +120,7 @@ export function withoutUnfinishedCopies(
     if (mirrorOf(state, uuid) !== undefined) continue;
     const volume = volumeByUuid(after, uuid)!;
     if (adoption === undefined) {
-      const marked = withStale(after, uuid, [[0, volume.sizeBytes]]);
+      const marked = withVolume(after, { ...volume, isIncomplete: true });
       // Without `keepSnapshots`, those of the mirror would be in the way. They are never kept.
       const deletion = { uuid, keepMs, sessions: [], keepSnapshots: keepMs === 0 };
       after = deletionCommands.deleteVolume.apply(marked, {

@@ -34,9 +34,6 @@ export const mirrorSettings = z.object({
   repairPackets: whole(1, 16, "must be from 1 to 16 repair packets"),
 }) satisfies z.ZodType<MirrorSettings>;
 
-/** The most stale ranges of a volume. More are joined, and then include good bytes too. */
-export const staleRangesMax = 32;
-
 export function byteRanges(countMax: number) {
   const range = z.tuple([counter, counter]).readonly();
   return z

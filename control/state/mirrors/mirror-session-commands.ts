@@ -4,9 +4,7 @@ import {
   type ClusterState,
   type SnapshotRecord,
   snapshotById,
-  volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
-import type { ByteRange } from "../../../brick/cluster/records/loss-records.ts";
 import {
   type Bookmark,
   type MirrorMember,
@@ -22,9 +20,10 @@ import { snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { adoptionPrefix, demotionPrefix, volumeName } from "../values.ts";
 import { keepDeletedMs } from "../volumes/deletion-commands.ts";
 import { holderOf, unknownMirror, withRecovered } from "./mirror-commands.ts";
-import { unfinishedCopies, withoutUnfinishedCopies, withStale } from "./mirror-copies.ts";
+import { unfinishedCopies, withCompleteCopy, withoutUnfinishedCopies } from "./mirror-copies.ts";
+import { type Marks, withMarks } from "./mirror-losses.ts";
 import { withMirror, withNewEpoch } from "./mirror-rules.ts";
-import { byteRanges, sessionId, staleRangesMax } from "./mirror-schema.ts";
+import { sessionId } from "./mirror-schema.ts";
 
 /**
  * The commands of the brick that serves a mirror. They may be applied long after they were sent, so
@@ -72,8 +71,8 @@ export const mirrorSessionCommands = {
     ...served,
     session: sessionId,
     syncedMs: counter,
-    /** By uuid: the bytes that the primary could not send. A volume that is absent has none. */
-    stale: z.record(id128, byteRanges(staleRangesMax)).optional(),
+    hasNewMarks: z.boolean().optional(),
+    hasMarkedData: z.boolean().optional(),
   }),
   /** The secondary has acknowledged all writes of the snapshot, which becomes the bookmark. */
   advanceBookmark: plainCommand(whileCurrent(advanceBookmark), {
@@ -84,12 +83,10 @@ export const mirrorSessionCommands = {
     syncedMs: counter,
   }),
   /** Lets the primary answer without the secondary. The revision refuses a late `isProtected`. */
-  unprotectMirror: plainCommand(
-    whileCurrent((state, mirror) =>
-      withMirror(state, { ...mirror, isProtected: false, revision: mirror.revision + 1 }),
-    ),
-    atRevision,
-  ),
+  unprotectMirror: plainCommand(whileCurrent(unprotectMirror), {
+    ...atRevision,
+    isRefilling: z.literal(true).optional(),
+  }),
   /** The other site follows again, so the operator must not be told to demote this one too. */
   endSplitBrain: plainCommand(
     whileCurrent((state, mirror) => withMirror(state, { ...mirror, isSplitBrain: false })),
@@ -103,7 +100,11 @@ export const mirrorSessionCommands = {
     { ...served, dropped: id128 },
   ),
   /** Gives up a planned failover, at either site. One that was handing over serves again. */
-  abandonFailover: plainCommand(whileCurrent(abandonFailover), atRevision),
+  abandonFailover: plainCommand(whileCurrent(abandonFailover), {
+    ...atRevision,
+    /** The reason, for the event. */
+    why: z.string().max(8192).optional(),
+  }),
   /** Makes this site the primary. The snapshot holds all that it has received. */
   promoteMirror: plainCommand(whileCurrent(promoteMirror), withSnapshot),
   /** Makes a fenced site the secondary. The snapshot becomes an ordinary one. */
@@ -139,23 +140,34 @@ function beginResync(state: ClusterState, mirror: MirrorRecord): ClusterState {
   return kept.length === 0 ? after : { ...after, snapshots: [...after.snapshots, ...kept] };
 }
 
-type StaleRanges = Record<string, readonly ByteRange[]>;
-
 function endResync(
-  before: ClusterState,
+  state: ClusterState,
   mirror: MirrorRecord,
-  { syncedMs, stale }: Precondition & { syncedMs: number; stale?: StaleRanges | undefined },
+  { syncedMs, ...marks }: Precondition & Marks & { syncedMs: number },
 ): ClusterState {
-  const state = uuidsOf(mirror).reduce(
-    (left, uuid) => withStale(left, uuid, stale?.[uuid]),
-    before,
-  );
   if (mirror.isConsistent) return withMirror(state, { ...mirror, syncedMs });
   const members = mirror.members.map(({ adoption: _done, ...member }) => {
     return { ...member, isCopied: true, bookmark: null };
   });
   const consistent = { isConsistent: true, isSplitBrain: false, recovery: null, snapshot: null };
-  return withNewConsistency(state, { ...mirror, ...consistent, members, syncedMs });
+  const after = withNewConsistency(state, {
+    ...mirror,
+    ...consistent,
+    members,
+    syncedMs,
+    isRefilling: false,
+  });
+  const recovery = snapshotById(state, mirror.recovery ?? "");
+  return withMarks(uuidsOf(mirror).reduce(withCompleteCopy, after), marks, recovery);
+}
+
+function unprotectMirror(
+  state: ClusterState,
+  mirror: MirrorRecord,
+  { isRefilling }: Precondition & { isRefilling?: true | undefined },
+): ClusterState {
+  const unprotected = { ...mirror, isProtected: false, revision: mirror.revision + 1 };
+  return withMirror(state, { ...unprotected, ...(isRefilling && { isRefilling }) });
 }
 
 function advanceBookmark(
@@ -172,7 +184,7 @@ function advanceBookmark(
     const named = names[at] && { nameThere: names[at] };
     return { ...member, ...named, isCopied: true, bookmark: bookmarkOf(state, mirror, member) };
   });
-  const synced = { isProtected, syncedMs, snapshot: null };
+  const synced = { isProtected, syncedMs, snapshot: null, isRefilling: false };
   return withMirror(state, { ...mirror, ...synced, members });
 }
 
@@ -194,8 +206,6 @@ function promoteMirror(state: ClusterState, mirror: MirrorRecord): ClusterState 
   const staying = mirror.members.filter((member) => !unfinished.includes(member));
   if (staying.length === 0) return withMirror(state, { ...mirror, task: null });
   const members = staying.map((member) => {
-    // Stale bytes may differ between the sites without a change, also once they are trusted.
-    if (volumeByUuid(state, member.uuid)!.stale) return { ...member, bookmark: voidBookmark };
     const own = member.isCopied ? bookmarkOf(state, mirror, member) : voidBookmark;
     // An older bookmark stays: it covers what this site wrote when it was the primary before.
     return { ...member, bookmark: member.bookmark ?? own };
@@ -205,7 +215,7 @@ function promoteMirror(state: ClusterState, mirror: MirrorRecord): ClusterState 
   const promoted: MirrorRecord = {
     ...mirror,
     ...{ role: "primary", term, members, task: null, isProtected: false },
-    ...{ isConsistent: true, recovery: null, snapshot: null },
+    ...{ isConsistent: true, recovery: null, snapshot: null, isRefilling: false },
   };
   const recovered = withRecovered(state, mirror, mirror.members);
   const noticed = uuidsOf(mirror).reduce(rolledBackUnit, recovered);
@@ -224,6 +234,7 @@ function demoteMirror(
   const demoted: MirrorRecord = {
     ...mirror,
     ...{ role: "secondary", members, task: null, snapshot: null, isSplitBrain: false },
+    isRefilling: false,
     ...(isHandedOver && { syncedMs: state.wallTimeMs }),
   };
   const taken = snapshotById(state, mirror.snapshot!)!;

@@ -1,11 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import {
-  type ClusterState,
-  type VolumeRecord,
-  volumeCalled,
-} from "../../../brick/cluster/cluster-state.ts";
-import { mirrorOf, uuidsOf } from "../../../brick/cluster/records/mirrors.ts";
+import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { uuidsOf } from "../../../brick/cluster/records/mirrors.ts";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import {
@@ -16,10 +12,10 @@ import {
   plainCommand,
   uuids,
 } from "../command-row.ts";
-import { volumeName, wrongVolumeSize } from "../values.ts";
-import { unknownVolume, withVolume } from "../volumes/volume-commands.ts";
+import { wrongVolumeSize } from "../values.ts";
+import { withVolume } from "../volumes/volume-commands.ts";
 import { holderOf, memberFault, quotaFault, waitingMirror } from "./mirror-commands.ts";
-import { offeredVolume, withPrimaryNames, withStale } from "./mirror-copies.ts";
+import { offeredVolume, withPrimaryNames } from "./mirror-copies.ts";
 import { withNewEpoch, withOneHolder } from "./mirror-rules.ts";
 import { followedMember, sessionId } from "./mirror-schema.ts";
 import { withSite } from "./site-commands.ts";
@@ -48,8 +44,6 @@ export const mirrorVolumeCommands = {
     session: sessionId,
     uuids,
   }),
-  /** Accepts the volume's stale bytes as correct, and clears their marks. */
-  trustVolume: plainCommand(trustVolume, { name: volumeName }),
 };
 type CommandOf<Type> = CommandIn<typeof mirrorVolumeCommands, Type>;
 
@@ -121,15 +115,4 @@ function renameMirrorVolumes(
   const members = mirror.members.filter(({ uuid }) => command.uuids.includes(uuid));
   const after = withPrimaryNames(state, mirror.site, members);
   return after === state ? refuse(state, "no_change", "no volume can be renamed") : done(after);
-}
-
-function trustVolume(state: ClusterState, { name }: CommandOf<"trustVolume">): Applied {
-  const volume = volumeCalled(state, name);
-  if (volume === undefined) return unknownVolume(state, "trust", name);
-  if (volume.stale === undefined)
-    return refuse(state, "no_change", `volume ${name} has no stale bytes`);
-  const mirror = mirrorOf(state, volume.uuid);
-  if (mirror?.role !== "secondary") return done(withStale(state, volume.uuid));
-  const message = `cannot trust volume ${name}: it follows mirror ${mirror.name}; mend it at the primary site, or fail over first`;
-  return refuse(state, "not_now", message);
 }

@@ -94,7 +94,6 @@ const examples: Examples = {
   renameMirrorVolumes: [
     { type: "renameMirrorVolumes", mirror: mirror.id, session, uuids: [uuid(74)] },
   ],
-  trustVolume: [{ type: "trustVolume", name: exampleVolume.name }],
   promoteMirror: [{ type: "promoteMirror", ...withSnapshot }],
   demoteMirror: [{ type: "demoteMirror", ...withSnapshot, isHandedOver: true }],
   createProject: [

@@ -53,7 +53,26 @@ const create: Verb = {
   check: (scene) => scene.checkEqual(),
 };
 
+const offered = { name: "bern", volumes: ["data", "log"] };
+const offer: Verb = {
+  at: "oslo",
+  prepare: async ({ oslo }) => {
+    for (const volume of offered.volumes) await oslo.createVolume(volume, { sizeBytes: MiB });
+  },
+  ask: (api) => api("POST /v1/sites/{name}/offer", offered),
+  whole: /^none, none, 2 volumes, 2 offered$/,
+  check: (scene) => scene.create("async").then(() => scene.untilInSync()),
+};
+
 const verbs: Record<string, Verb> = {
+  offer,
+  "offer --withdraw": {
+    at: "oslo",
+    prepare: (scene) => offer.prepare(scene).then(() => scene.oslo.order(offer.ask)),
+    ask: (api) => api("POST /v1/sites/{name}/offer", { ...offered, withdraw: true }),
+    whole: /^none, none, 2 volumes$/,
+    check: (scene) => assert.rejects(scene.create("async"), /has a volume data already/),
+  },
   create,
   "create that adopts": {
     ...create,
@@ -115,7 +134,7 @@ const verbs: Record<string, Verb> = {
   },
 };
 
-/** Each site's role, mode and number of members, and the number of volumes in oslo. */
+/** Each site's role, mode and number of members, and the number of volumes and offers in oslo. */
 function shapeOf(scene: MirrorScene): string {
   const shapes = [scene.bern, scene.oslo].map((site) => {
     const mirror = scene.record(site);
@@ -125,7 +144,9 @@ function shapeOf(scene: MirrorScene): string {
     const unfinished = task ?? (isConsistent && isCopied ? "" : "resyncing");
     return `${role} ${settings.mode} ${members.length}${unfinished}`;
   });
-  return `${shapes.join(", ")}, ${Object.keys(scene.oslo.state.volumes).length} volumes`;
+  const { volumes, sites } = scene.oslo.state;
+  const { length } = Object.values(sites).flatMap(({ offers = {} }) => Object.keys(offers));
+  return `${shapes.join(", ")}, ${Object.keys(volumes).length} volumes${length > 0 ? `, ${length} offered` : ""}`;
 }
 
 /** Counts the site's steps, and cuts its power before the given one. */

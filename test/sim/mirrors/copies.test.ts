@@ -149,8 +149,11 @@ test("no half of a copy is left, however its mirroring ends", async () => {
       await scene.until(() => scene.record(oslo)?.members.length !== 3);
       checkState(oslo.state);
       assert.equal(Object.keys(oslo.state.volumes).length, isAdopted ? 3 : 2, ending);
-      for (const { stale } of Object.values(oslo.state.deleted))
-        assert.deepEqual(stale, [[0, 128 * MiB]]);
+      for (const { isIncomplete } of Object.values(oslo.state.deleted)) assert.ok(isIncomplete);
+      if (Object.keys(oslo.state.deleted).length > 0) {
+        await oslo.call("POST /v1/deleted-volumes/{volume}/restore", { volume: "third" });
+        assert.match(await oslo.problems(), /data_incomplete: volume third/);
+      }
       for (const check of checks) await check();
       assert.match(JSON.stringify(await oslo.call("GET /v1/events")), /mirror_copy_removed/);
     }

@@ -96,3 +96,22 @@ test("each command that stops the primary names the hosts that use it, unless to
     await scene.until(() => scene.record(scene.bern)!.role !== "primary");
   }
 });
+
+test("a pending failover is given up for a host that has logged in since, unless told to disconnect", async () => {
+  const scene = await MirrorScene.begin("async", {}, small);
+  const { bern, oslo } = scene;
+  for (const disconnect of [false, true]) {
+    bern.logIn();
+    const asks = scene.holdBack(oslo, ({ body }) => body.includes("handOver"));
+    await oslo.call(failover, { name });
+    await scene.until(() => asks.count() > 0);
+    bern.logIn("log");
+    await oslo.call(failover, { name, disconnect });
+    oslo.crash();
+    asks.drop();
+    await oslo.restart();
+    await scene.until(() => scene.record(oslo)!.task === null, 20_000);
+    assert.equal(scene.record(bern)!.role, disconnect ? "secondary" : "primary");
+  }
+  assert.match(JSON.stringify(await oslo.call("GET /v1/events")), /given up[^"]*used by iqn/);
+});

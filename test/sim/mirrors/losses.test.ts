@@ -4,6 +4,7 @@ import { presentLosses } from "../../../brick/cluster/losses.ts";
 import type { MirrorMode } from "../../../brick/cluster/records/mirrors.ts";
 import { sessionMessage } from "../../../brick/mirror/mirror-session.ts";
 import { grainBytes, MiB, sectorBytes } from "../../../brick/sizes.ts";
+import { checkState } from "../../../control/state/testing/check-state.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { rot } from "../testing/bit-flips.ts";
 import { MirrorScene, name, small } from "./testing/mirror-scene.ts";
@@ -14,13 +15,12 @@ import type { SimSite } from "./testing/two-sites.ts";
 const healOptions = { scrubPeriodMs: 2000, scrubBytesPerSecondMin: 64 * MiB };
 const grainOf = (text: string) => Buffer.alloc(grainBytes, text);
 const isLost = ({ state }: SimSite) => presentLosses(state, state.volumes.data!).length > 0;
-const staleAt = ({ state }: SimSite) => state.volumes.data!.stale;
 const stateAt = async (site: SimSite) =>
   (await site.call("GET /v1/mirrors/{name}", { name })).state;
 
 /** A mirror whose bookmark has passed these texts, which are in every other grain. */
-async function begin(mode: MirrorMode, texts = ["precious"]) {
-  const scene = await MirrorScene.prepare({ ...small, healOptions });
+async function begin(mode: MirrorMode, texts = ["precious"], oslo = {}) {
+  const scene = await MirrorScene.prepare({ ...small, healOptions, oslo });
   for (const [at, text] of texts.entries())
     await scene.bern.write("data", 2 * at * grainBytes, grainOf(text));
   await scene.create(mode, mode === "remote-sync" ? { strict: true } : {});
@@ -44,6 +44,30 @@ async function reconnect(scene: MirrorScene) {
 
 async function assertHas(scene: MirrorScene, site: SimSite, expected: Buffer, grain = 0) {
   assert.ok(expected.equals(await site.readSnapshot(await scene.snapshot(site), "data", [grain])));
+}
+
+/** What a host gets from these sectors: the first byte of each, or the fault. */
+async function sectorsAt(site: SimSite, sectors: number[], volume = "data") {
+  const got: (number | string)[] = [];
+  for (const sector of sectors) {
+    const read = (await site.run(({ volumes }) =>
+      volumes.open(volume)!.read(sector * sectorBytes, sectorBytes),
+    ))!;
+    got.push(read.ok ? read.buffers[0]![0]! : read.fault.code);
+  }
+  return got;
+}
+
+const keptAt = ({ state }: SimSite) =>
+  state.snapshots.filter(({ name }) => name.startsWith("before-loss-"));
+const writeSector = (site: SimSite, sector: number) =>
+  site.write("data", sector * sectorBytes, Buffer.alloc(sectorBytes, 1));
+
+/** The primary overwrites the first grain, and loses it while the link is cut. */
+async function loseUnsent(scene: MirrorScene) {
+  scene.dials.isCut = true;
+  await scene.bern.write("data", 0, grainOf("never sent"));
+  await lose(scene, scene.bern, "never sent");
 }
 
 test("a grain that the secondary has lost differs, and is sent", async () => {
@@ -72,9 +96,17 @@ test("after more losses than can be listed all is compared, and hosts do not wai
   const scene = await begin("remote-sync", texts);
   await lose(scene, scene.oslo, ...texts);
   await scene.sites.run(10_000);
+  const looks = scene.holdBack(scene.bern, ({ type }) => type === sessionMessage.look);
   scene.dials.isCut = false;
-  await scene.until(() => !scene.record(scene.bern)!.isProtected, 20_000);
+  await scene.until(() => looks.count() > 0, 20_000);
+  await scene.good("write", 0);
+  assert.match(
+    await scene.bern.problems(),
+    /unprotected, although it is strict: .* secondary says that it has lost/,
+  );
+  looks.release();
   await scene.untilInSync();
+  assert.equal(await stateAt(scene.bern), "ok");
   await assertHas(scene, scene.oslo, grainOf(texts[17]!), 34);
 });
 
@@ -89,44 +121,90 @@ test("a failover mends what the primary has lost and the secondary has", async (
   await assertHas(scene, bern, grainOf("precious"));
 });
 
-test("what the primary loses before it is sent stays as it was, and is called stale", async () => {
-  for (const mode of ["async", "local-sync"] as const) {
-    const scene = await begin(mode);
-    const { bern, oslo } = scene;
-    scene.dials.isCut = true;
-    await bern.write("data", 0, grainOf("never sent"));
-    await lose(scene, bern, "never sent");
-    await bern.write("data", 0, Buffer.alloc(sectorBytes, 1));
-    await scene.fill();
-    await reconnect(scene);
-    // The mark outlasts a resync in which nothing has changed.
-    scene.resetConnections();
-    await scene.checkEqual();
-    await assertHas(scene, oslo, grainOf("precious").fill(1, 0, sectorBytes));
-    assert.match(await oslo.problems(), /^data_stale: volume data .* bytes 512 to 65535:/);
-    assert.equal(await stateAt(oslo), "damaged");
-    assert.match(await oslo.refusal("POST /v1/mirrors/{name}/failover", { name }), /stale bytes/);
-    assert.match(await oslo.refusal("POST /v1/volumes/{name}/trust", { name: "data" }), /follows/);
-    await bern.write("data", 0, grainOf("restored"));
-    await scene.until(() => staleAt(oslo) === undefined, 70_000);
-  }
-});
-
-test("stale bytes stay marked through a failover and back, until an operator trusts them", async () => {
+test("what the primary loses before it is sent is lost for all readers of the secondary, until it is overwritten", async () => {
   const scene = await begin("async");
   const { bern, oslo } = scene;
-  await lose(scene, bern, "precious");
-  await scene.set({ compareAll: true });
+  await loseUnsent(scene);
+  await writeSector(bern, 0);
+  await scene.fill();
   await reconnect(scene);
-  await scene.demote(bern);
-  await scene.failOver(oslo, false);
-  await scene.untilInSync(oslo);
-  assert.ok(grainOf("precious").equals(await oslo.read("data", 0, grainBytes)));
-  for (const site of [bern, oslo]) assert.deepEqual(staleAt(site), [[0, grainBytes]]);
-  await oslo.call("POST /v1/volumes/{name}/trust", { name: "data" });
+  await scene.until(() => isLost(oslo), 2000);
+  assert.match(await oslo.problems(), /^data_lost: volume data .* bytes 512 to 65535/);
+  const { round } = oslo.state.lossChecks!;
+  await writeSector(bern, 1);
+  await scene.checkEqual();
+  assert.deepEqual([keptAt(oslo).length, oslo.state.lossChecks!.round], [1, round]);
+  assert.deepEqual(await oslo.readSnapshot(keptAt(oslo)[0]!.id, "data", [0]), grainOf("precious"));
+  assert.match(JSON.stringify(await oslo.call("GET /v1/events")), /before-loss-\w+ keeps/);
+  const snapshot = await scene.snapshot(oslo);
+  const asBackup = oslo.node.volumes.openSnapshot({
+    snapshot,
+    volume: oslo.state.volumes.data!.uuid,
+    older: "",
+  })!;
+  await assert.rejects(scene.sites.complete(asBackup.read([0])), { code: "lost" });
+  await oslo.call("POST /v1/volumes/{name}/clone", {
+    name: "data",
+    as: "drill",
+    snapshot: `s${snapshot}`,
+  });
   oslo.crash();
   await oslo.restart();
-  await scene.until(() => !staleAt(oslo) && !staleAt(bern));
+  await scene.failOver(oslo, false);
+  await writeSector(oslo, 2);
+  assert.deepEqual(await sectorsAt(oslo, [1, 2, 3, 127, 128]), [1, 1, "lost", "lost", 0]);
+  assert.deepEqual(await sectorsAt(oslo, [1, 2], "drill"), [1, "lost"]);
+  await oslo.unmap("data", 0, grainBytes);
+  await scene.until(() => !isLost(oslo) && !isLost(bern));
+});
+
+test("no mark covers what a host writes during the resync", async () => {
+  const scene = await begin("local-sync");
+  const { bern, oslo } = scene;
+  await loseUnsent(scene);
+  const looks = scene.holdBack(bern, ({ type }) => type === sessionMessage.look);
+  scene.dials.isCut = false;
+  await scene.until(() => looks.count() > 0);
+  await writeSector(bern, 9);
+  looks.release();
+  await scene.until(() => scene.record(oslo)!.isConsistent);
+  scene.dials.isCut = true;
+  await scene.failOver(oslo, true);
+  assert.deepEqual(await sectorsAt(oslo, [8, 9, 10]), ["lost", 1, "lost"]);
+});
+
+test("a secondary that asks for everything keeps the good bytes that the primary has lost", async () => {
+  const texts = Array.from({ length: 18 }, (_, at) => `precious ${at}.`);
+  const scene = await begin("async", texts);
+  await lose(scene, scene.oslo, ...texts.slice(1));
+  await lose(scene, scene.bern, texts[0]!);
+  await scene.sites.run(10_000);
+  await reconnect(scene);
+  for (const at of [0, 17]) await assertHas(scene, scene.oslo, grainOf(texts[at]!), 2 * at);
+});
+
+test("a primary can make the secondary keep only a few snapshots", async () => {
+  const texts = Array.from({ length: 5 }, (_, at) => `precious ${at}.`);
+  const scene = await begin("async", texts);
+  await lose(scene, scene.bern, ...texts);
+  for (const at of texts.keys()) {
+    await writeSector(scene.bern, (2 * at * grainBytes) / sectorBytes);
+    await reconnect(scene);
+  }
+  assert.equal(keptAt(scene.oslo).length, 4);
+  checkState(scene.oslo.state);
+});
+
+test("marks hold up no drain at the secondary, and need no brick to be read", async () => {
+  const scene = await begin("async", ["precious"], { bricks: 4 });
+  const { oslo } = scene;
+  await loseUnsent(scene);
+  await reconnect(scene);
+  await oslo.call("POST /v1/bricks/{number}/drain", { number: 4 });
+  await scene.until(() => !oslo.state.bricks[4]?.moving, 60_000);
+  await scene.failOver(oslo, false);
+  await oslo.cluster.takeDown(3);
+  assert.deepEqual(await sectorsAt(oslo, [0]), ["lost"]);
 });
 
 test("a mirror goes on, and goes idle, when both sites have lost the same data", async () => {
@@ -142,40 +220,60 @@ test("a mirror goes on, and goes idle, when both sites have lost the same data",
   await scene.checkEqual();
 });
 
-test("a planned failover is given up if its own resync finds lost data", async () => {
+test("marks end when the primary finds its data again", async () => {
   const scene = await begin("async");
   const { bern, oslo } = scene;
-  await scene.set({ everySeconds: 3600 });
-  await scene.untilInSync();
-  await bern.write("data", 0, grainOf("never sent"));
-  await rot(bern.cluster, "never sent", [1]);
-  // No resync may read the write before a restart has emptied the caches.
-  const greetings = scene.holdBack(bern, ({ type }) => type === sessionMessage.greeting);
-  await oslo.call("POST /v1/mirrors/{name}/failover", { name });
-  await scene.until(() => scene.record(bern)!.role === "fenced");
-  bern.crash();
-  greetings.drop();
-  await bern.restart();
-  await scene.until(() => staleAt(oslo) !== undefined);
-  await scene.until(() => [bern, oslo].every((site) => scene.record(site)!.task === null), 10_000);
-  assert.deepEqual([scene.record(bern)!.role, scene.record(oslo)!.role], ["primary", "secondary"]);
-});
-
-test("stale bytes that are trusted before the old primary returns become equal there", async () => {
-  const scene = await begin("async");
-  const { bern, oslo } = scene;
-  scene.dials.isCut = true;
-  await bern.write("data", 0, grainOf("never sent"));
-  await lose(scene, bern, "never sent");
+  await loseUnsent(scene);
   await reconnect(scene);
-  scene.dials.isCut = true;
+  await scene.sites.run(15_000);
+  assert.ok(isLost(oslo));
   // Equal data at another address bring the lost chunk back.
   await bern.write("data", MiB, grainOf("never sent"));
-  await scene.until(() => !isLost(bern));
+  await scene.until(() => !isLost(oslo), 30_000);
+  await assertHas(scene, oslo, grainOf("never sent"));
+});
+
+/** Loses all bricks that have the first map shard of volume `data`. */
+async function loseMap(site: SimSite, meanwhile = () => {}) {
+  const { cluster } = site;
+  const { members } = site.state.shards[site.state.volumes.data!.shards[0]!]!;
+  await cluster.takeDown(...members);
+  meanwhile();
+  for (const number of members) {
+    cluster.gone.set(number, 0);
+    await site.call("POST /v1/bricks/{number}/remove", { number, lost: true, acceptLoss: true });
+  }
+  checkState(site.state);
+}
+
+test("a copy that has lost its map is made anew, and the hosts of a strict mirror go on", async () => {
+  const scene = await MirrorScene.begin(
+    "remote-sync",
+    { strict: true },
+    { ...small, oslo: { bricks: 5 } },
+  );
+  const { bern, oslo } = scene;
+  await oslo.call("POST /v1/sites/{name}/set", { name: "bern", quotaBytes: 136 * MiB });
+  await scene.fill();
+  const looks = scene.holdBack(bern, ({ type }) => type === sessionMessage.look);
+  await loseMap(oslo, () => scene.issue("write", 0));
+  await scene.until(() => looks.count() > 0, 30_000);
+  await scene.good("write", 0);
+  looks.release();
+  await scene.checkEqual();
+  assert.match(await oslo.problems(), /data_lost: volume data-lost-/);
+  assert.match(JSON.stringify(await oslo.call("GET /v1/events")), /mirror_copy_lost/);
+});
+
+test("a primary that has lost its map leaves the secondary whole, and gets all back from it", async () => {
+  const scene = await MirrorScene.begin("async", {}, { bricks: 5, oslo: small });
+  const { bern, oslo } = scene;
+  await scene.fill();
+  await scene.untilInSync();
+  await loseMap(bern);
+  scene.resetConnections();
+  await scene.until(() => /failover --force/.test(scene.report(bern)?.fault ?? ""), 30_000);
   await scene.failOver(oslo, true);
-  await oslo.call("POST /v1/volumes/{name}/trust", { name: "data" });
-  scene.dials.isCut = false;
   await scene.demote(bern);
-  await scene.untilInSync(oslo);
-  for (const site of [oslo, bern]) await assertHas(scene, site, grainOf("precious"));
+  await scene.checkEqual(oslo, 30_000);
 });

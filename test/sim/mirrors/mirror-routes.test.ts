@@ -80,10 +80,21 @@ test("a request that makes no sense is refused in the operator's words, and chan
 test("a change keeps what it does not name, and a repeated request takes effect once", async () => {
   const { bern, oslo, until } = await begin();
   const create = { name, to: "oslo", volumes: ["data", "log"], id: bern.newId() };
-  await order(bern, "POST /v1/mirrors", create);
+  for (const _ of [1, 2]) await order(bern, "POST /v1/mirrors", create);
+  const others = {
+    mode: "local-sync",
+    everySeconds: 9,
+    rpoSeconds: 9,
+    bytesPerSecondMax: MiB,
+    volumes: ["log"],
+  };
+  for (const [field, value] of Object.entries(others)) {
+    const why = await refusal(bern, "POST /v1/mirrors", { ...create, [field]: value });
+    assert.match(why, new RegExp(`^exists: .* differs in ${field}`));
+  }
   const fast = { mode: "network-sync", bytesPerSecondMax: 20 * MiB, strict: true } as const;
   await order(bern, set, { name, ...fast, remoteSync: ["log"] });
-  assert.equal((await order(bern, "POST /v1/mirrors", create)).settings.mode, fast.mode);
+  assert.match(await refusal(bern, "POST /v1/mirrors", create), /differs in mode.*remoteSync;/);
   assert.match(await refusal(bern, "POST /v1/mirrors", { ...create, name: "b" }), /^exists: /);
   assert.match(await refusal(bern, "POST /v1/mirrors", { ...create, id: undefined }), /^exists: /);
   for (const _ of [1, 2]) await order(bern, set, { name, add: ["spare"], remove: ["data"] });

@@ -176,7 +176,6 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     name: await has.site(),
     volumes: [await has.volume()],
   }),
-  "POST /v1/volumes/{name}/trust": async (has) => ({ name: await has.volume() }),
   "POST /v1/sites/{name}/remove": async (has) => ({ name: await has.site() }),
   "GET /v1/mirrors": none,
   "POST /v1/mirrors": async (has) => ({

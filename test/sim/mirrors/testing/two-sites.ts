@@ -186,7 +186,7 @@ export class SimSite {
     return problems
       .flatMap((problem) => [problem, ...problem.effects])
       .flatMap(({ code, what }) =>
-        /^(?:mirror_|data_lost|data_stale)/.test(code) ? `${code}: ${what}` : [],
+        /^(?:mirror_|data_lost|data_incomplete)/.test(code) ? `${code}: ${what}` : [],
       )
       .join("\n");
   }

@@ -54,17 +54,23 @@ export function mirrorText(mirror: Mirror): string {
 
 /** One line for each way in which a volume here is not what its name promises. */
 export function volumeWarnings({ volumes, site }: Mirror): string[] {
-  return volumes.flatMap(({ name, nameThere, lostBytes, staleBytes }) =>
+  return volumes.flatMap(({ name, nameThere, lostBytes }) =>
     [
       nameThere && `is ${nameThere} at ${site}`,
       lostBytes && `has lost ${sizeText(lostBytes)} here`,
-      staleBytes && `may have ${sizeText(staleBytes)} of old data here`,
     ].flatMap((text) => (text ? `WARNING: volume ${name} ${text}; see \`endisk status\`` : [])),
   );
 }
 
 /** Says what a forced failover has left this site with. `before` is its last view until then. */
-export function forcedFailoverText({ name, role, site, syncedAt, volumes }: Mirror): string {
+export function forcedFailoverText({
+  name,
+  role,
+  site,
+  syncedAt,
+  volumes,
+  refilling,
+}: Mirror): string {
   const uncopied = volumes.filter(({ copied }) => !copied).map(({ name }) => name);
   const warning = `WARNING: ${site} may still serve its hosts. Stop them, and when that site is back,\nrun \`endisk mirror demote ${name}\` there.`;
   if (role === "fenced") return `It lacks whatever ${site} has written as the primary.\n${warning}`;
@@ -73,6 +79,7 @@ export function forcedFailoverText({ name, role, site, syncedAt, volumes }: Mirr
     ...(uncopied.length > 0
       ? [`NEVER COPIED in full, so this site keeps no copy: ${uncopied.join(", ")}`]
       : []),
+    ...(refilling ? ["It LACKS the volumes whose copies it had lost; see `endisk status`."] : []),
     warning,
   ].join("\n");
 }

@@ -40,7 +40,6 @@ import { addVolumeLabel, labelFilterIn, labelsText, withLabelFilter } from "./vo
 import { addVolumeLimit, limitText } from "./volume-limit.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
 import { addVolumeTransfer } from "./volume-transfer.ts";
-import { addVolumeTrust } from "./volume-trust.ts";
 
 type ResizeOptions = AdminOptions & {
   size?: string;
@@ -131,7 +130,6 @@ export function addVolume(endisk: Command): void {
   addVolumePin(volume);
   addVolumeLimit(volume);
   addVolumeLabel(volume);
-  addVolumeTrust(volume);
   addPointInTime(volume);
   addVolumeTransfer(volume);
   addDeletion(volume);

@@ -1,0 +1,95 @@
+import {
+  type ClusterState,
+  type SnapshotRecord,
+  snapshotById,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
+import { hasLostMap } from "../../../brick/cluster/losses.ts";
+import type { MirrorMember, MirrorRecord } from "../../../brick/cluster/records/mirrors.ts";
+import { withLossCheckDue } from "../shards/loss-commands.ts";
+import { snapshotsOf } from "../snapshots/snapshot-commands.ts";
+import { lossPrefix } from "../values.ts";
+import { deletionCommands } from "../volumes/deletion-commands.ts";
+import { withVolume } from "../volumes/volume-commands.ts";
+import { holderOf, withRecovered } from "./mirror-commands.ts";
+import { withNewEpoch } from "./mirror-rules.ts";
+
+/**
+ * A secondary must go on when data are lost at either site. But what it has may be the last copy,
+ * so it puts that aside, and leaves the deletion to an operator.
+ */
+
+/** The most snapshots of one volume that losses cause. The oldest stay: they have fewest marks. */
+export const lossSnapshotsMax = 4;
+/** The part of a name that leaves space for "-lost-" and eight digits. */
+const keptCharactersMax = 49;
+
+/** What a resync has marked as lost, because the primary could not read it. */
+export interface Marks {
+  /** Some of it was not marked before. */
+  readonly hasNewMarks?: boolean | undefined;
+  /** The recovery snapshot has data there. */
+  readonly hasMarkedData?: boolean | undefined;
+}
+
+/** Has the marks reported, and keeps the snapshot that the resync has just deleted if needed. */
+export function withMarks(
+  state: ClusterState,
+  { hasNewMarks, hasMarkedData }: Marks,
+  recovery: SnapshotRecord | undefined,
+): ClusterState {
+  const after = hasNewMarks ? withLossCheckDue(state) : state;
+  if (!hasMarkedData || recovery === undefined) return after;
+  const isAtLimit = (uuid: string) =>
+    snapshotsOf(state, uuid).filter(({ name }) => name.startsWith(lossPrefix)).length >=
+    lossSnapshotsMax;
+  if (Object.keys(recovery.volumes).some(isAtLimit)) return after;
+  const kept = { ...recovery, name: `${lossPrefix}${recovery.id.slice(0, 8)}` };
+  return { ...after, snapshots: [...after.snapshots, kept] };
+}
+
+/**
+ * A volume that has lost a map shard takes no writes and no snapshot, so it would stop its mirror.
+ * At a site that follows, it leaves under another name, and the next session makes a new copy.
+ * This is part of the command that loses the shard, because the serving brick may hang in a write.
+ */
+export function withoutLostCopies(before: ClusterState, state: ClusterState): ClusterState {
+  const areShardsAsBefore = before.bricks === state.bricks && before.shards === state.shards;
+  if (areShardsAsBefore && before.mirrors === state.mirrors) return state;
+  return Object.values(state.mirrors).reduce((after, mirror) => {
+    if (areShardsAsBefore && before.mirrors[mirror.id] === mirror) return after;
+    const follows =
+      mirror.role === "secondary" || (mirror.task === "demote" && mirror.isSplitBrain);
+    if (!follows) return after;
+    const lost = mirror.members.filter(({ uuid }) => hasLostMap(state, volumeByUuid(state, uuid)!));
+    return lost.length === 0
+      ? after
+      : lost.reduce(withCopyAside, withoutMembers(after, mirror, lost));
+  }, state);
+}
+
+function withoutMembers(
+  state: ClusterState,
+  mirror: MirrorRecord,
+  lost: readonly MirrorMember[],
+): ClusterState {
+  const members = mirror.members.filter((member) => !lost.includes(member));
+  const ifNeeded = (id: string | null) =>
+    members.some(({ uuid }) => snapshotById(state, id ?? "")?.volumes[uuid]) ? id : null;
+  const rest: MirrorRecord = {
+    ...mirror,
+    ...{ members, isRefilling: true, revision: mirror.revision + 1 },
+    ...{ snapshot: ifNeeded(mirror.snapshot), recovery: ifNeeded(mirror.recovery) },
+    // No brick serves a mirror without volumes, so none would carry out its task.
+    ...(members.length === 0 && { role: "secondary", task: null, isSplitBrain: false }),
+  };
+  return withNewEpoch(withRecovered(state, mirror, lost), rest, holderOf(state, mirror));
+}
+
+/** Frees the volume's name, and its share of the other site's quota, for the new copy. */
+function withCopyAside(state: ClusterState, { uuid }: MirrorMember): ClusterState {
+  const { createdBySite: _site, ...volume } = volumeByUuid(state, uuid)!;
+  const name = `${volume.name.slice(0, keptCharactersMax)}-lost-${uuid.slice(0, 8)}`;
+  const command = { type: "renameVolume" as const, uuid, name, sessions: [] };
+  return deletionCommands.renameVolume.apply(withVolume(state, volume), command).state;
+}
