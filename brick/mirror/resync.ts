@@ -209,7 +209,7 @@ class PartResync {
         const isEmptyHere = here[index] === grainState.empty;
         const isEmptyThere = mappedThere[at]![index] === grainState.empty;
         if (isEmptyHere && isEmptyThere) continue;
-        const isUnchanged = here[index] === grainState.same && own[index] === grainState.same;
+        const isUnchanged = own[index] === grainState.same && here[index] === grainState.same;
         candidates.push({ grain: first + index, isEmptyHere, isEmptyThere, isUnchanged });
       }
       if (candidates.length >= candidatesMax) await this.#compare(candidates.splice(0));

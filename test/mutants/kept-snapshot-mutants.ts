@@ -13,8 +13,8 @@ export const keptSnapshotMutants: readonly Mutant[] = [
     {
       name: "the key of kept snapshots outlives the last of them",
       file: "control/state/cluster-machine.ts",
-      text: "? state : withoutUnusedRecords(state);",
-      instead: "? state : state;",
+      text: "? sound : withoutUnusedRecords(sound);",
+      instead: "? sound : sound;",
       scenario: "deleting the last kept snapshot destroys the key before it answers, and frees all",
     },
     {

@@ -233,6 +233,9 @@ test("marks end when the primary finds its data again", async () => {
   await assertHas(scene, oslo, grainOf("never sent"));
 });
 
+/** A site that outlives two bricks, and adds shards for new volumes as real clusters do. */
+const large = { bricks: 5, shardsPerBrick: 8 };
+
 /** Loses all bricks that have the first map shard of volume `data`. */
 async function loseMap(site: SimSite, meanwhile = () => {}) {
   const { cluster } = site;
@@ -247,11 +250,7 @@ async function loseMap(site: SimSite, meanwhile = () => {}) {
 }
 
 test("a copy that has lost its map is made anew, and the hosts of a strict mirror go on", async () => {
-  const scene = await MirrorScene.begin(
-    "remote-sync",
-    { strict: true },
-    { ...small, oslo: { bricks: 5 } },
-  );
+  const scene = await MirrorScene.begin("remote-sync", { strict: true }, { ...small, oslo: large });
   const { bern, oslo } = scene;
   await oslo.call("POST /v1/sites/{name}/set", { name: "bern", quotaBytes: 136 * MiB });
   await scene.fill();
@@ -266,7 +265,7 @@ test("a copy that has lost its map is made anew, and the hosts of a strict mirro
 });
 
 test("a primary that has lost its map leaves the secondary whole, and gets all back from it", async () => {
-  const scene = await MirrorScene.begin("async", {}, { bricks: 5, oslo: small });
+  const scene = await MirrorScene.begin("async", {}, { ...large, oslo: small });
   const { bern, oslo } = scene;
   await scene.fill();
   await scene.untilInSync();
