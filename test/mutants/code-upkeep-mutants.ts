@@ -24,6 +24,13 @@ export const codeUpkeepMutants: readonly Mutant[] = [
       scenario: "data stay in copies until every fragment is stored, parity too",
     },
     {
+      name: "coding: a grain is rewritten by the plan of its page",
+      file: "brick/upkeep/rewrite/coder.ts",
+      text: "let plan = this.#plan(first.task.at, walk);",
+      instead: "let plan: Plan | null = first;",
+      scenario: "grains that are trimmed while they wait for their turn are not coded",
+    },
+    {
       name: "coding: a new volume restarts every scan",
       file: "brick/upkeep/rewrite/code-goal.ts",
       text: "isNew ? next.coldAtMs.has(branch)",

@@ -135,7 +135,9 @@ export class Coder {
     const isShort = Object.values(state().bricks).some(({ pressure }) => pressure?.short);
     const inFlightMax = isShort || share.areHostsBusy ? grainsInFlightBusyMax : grainsInFlightMax;
     return runTasks(page, plans, inFlightMax, async (first) => {
-      let plan: Plan | null = first;
+      // A page can take minutes. An old plan would store fragments of data that are gone by now.
+      let plan = this.#plan(first.task.at, walk);
+      if (plan?.task.chunks.length === 0) return;
       while (plan !== null && canStore(state(), plan.task)) plan = await this.#carryOut(page, plan);
       found.isBlocked ||= plan !== null;
     });

@@ -228,6 +228,24 @@ test("data stay in copies until every fragment is stored, parity too", async () 
   assert.deepEqual(formsOf(cluster), ["2 of 3"]);
 });
 
+test("grains that are trimmed while they wait for their turn are not coded", async () => {
+  const cluster = await startForCodes({ bricks: 3 });
+  const { network } = cluster.world;
+  await cluster.disk.write(MiB, MiB);
+  let putCount = 0;
+  network.filter = (_from, _to, { type }) => {
+    if (type === messageType.chunkPut) putCount += 1;
+    return type !== messageType.chunkPut;
+  };
+  await askToProtect(cluster, { dataFragments: 2 });
+  await cluster.until(() => putCount > 0);
+  await cluster.disk.unmap(0, 2 * MiB);
+  network.filter = null;
+  await cluster.poll(() => isCodingDone(cluster));
+  const { failed, refused } = cluster.node(cluster.shard().primary).coder.counters;
+  assert.ok(failed > 0 && failed + refused <= 16, `${failed} failed, ${refused} were refused`);
+});
+
 test("coding waits while fewer than k + m bricks are up", async () => {
   const cluster = await startForCodes({ defragOptions: { coldAfterMs: 2000 } });
   const away = cluster.otherThan(...cluster.shard().members);
