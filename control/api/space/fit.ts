@@ -38,7 +38,7 @@ export async function checkFit(
   );
 }
 
-export function fits({ neededBytes, spaceBytes }: SpaceNeed): boolean {
+function fits({ neededBytes, spaceBytes }: SpaceNeed): boolean {
   return neededBytes <= Math.max(0, spaceBytes);
 }
 
