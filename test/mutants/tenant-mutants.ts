@@ -223,6 +223,13 @@ export const tenantMutants: readonly Mutant[] = [
       scenario: "raising copies again and again holds up no rolling restart",
     },
     {
+      name: "raises: repair keeps its old findings",
+      file: "brick/upkeep/repair/repair.ts",
+      text: "this.#walkOf(replica)!.refresh()",
+      instead: "this.#walkOf(replica)",
+      scenario: "after a raise from one copy, no brick is said to have the only one",
+    },
+    {
       name: "raises: a deferred one holds back all",
       file: "control/membership/drained.ts",
       text: "branches.some((branch) => read.has(branch))",

@@ -67,6 +67,10 @@ test("raising copies again and again holds up no rolling restart", async () => {
 test("after a raise from one copy, no brick is said to have the only one", async () => {
   const { cluster, red } = await startWithProjects();
   await cluster.volume("one", { project, copies: 1, filledGrains: 4 });
+  // A handover to the volume's gateway would begin another scan by itself.
+  await cluster.run(10_000);
+  const before = await factsOf(cluster);
+  assert.ok(cluster.bricks.some((number) => removalRisk(before, number) !== null));
   await red.api("POST /v1/volumes/{name}/set", { name: "one", copies: 2 });
   await cluster.until(() => cluster.state.volumes.one!.copiesMade === undefined);
   await cluster.run(1500);
