@@ -230,7 +230,12 @@ test("a backup during a resync reads the recovery snapshot, and has its time", a
   const { snapshots } = oslo.state;
   const read = snapshots.find(({ name }) => name.startsWith("backup-"))!;
   const recovery = snapshots.find(({ id }) => id === scene.record(oslo)!.recovery)!;
-  assert.deepEqual([read.volumes, read.takenMs], [recovery.volumes, recovery.takenMs]);
+  const { takenMs } = recovery;
+  const dated = Object.entries(recovery.volumes).map(([uuid, part]) => [
+    uuid,
+    { ...part, takenMs },
+  ]);
+  assert.deepEqual([read.volumes, read.takenMs], [Object.fromEntries(dated), takenMs]);
 });
 
 test("a clone during a resync, as for an export, has the time of the recovery snapshot", async () => {
