@@ -207,7 +207,7 @@ test("repair moves no fragment onto a brick that has got another one meanwhile",
     const to = { key, chunkBytes: 512, sources: holders, targets: [free], kept: [], full: true };
     return { entry, to };
   });
-  const page = { replica, mayGoOn: () => true } as never;
+  const page = { replica, mayGoOn: () => true, noteProgress() {} } as never;
   const work = { urgency: "repair", moved: () => {} } as const;
   await cluster.world.complete(cluster.node(primary).repair.mover.move(page, moves, work));
   assert.equal(misplacedFragment(cluster), null);

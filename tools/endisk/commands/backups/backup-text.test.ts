@@ -62,6 +62,6 @@ test("a list shows project, claim and labels, without a tenant's escape sequence
   const claim = { "kubernetes/namespace": "shop", "kubernetes/claim": "db", "csi/request": "1f" };
   const labels = { ...claim, tier: "\u001b[2Jgold" };
   const text = missingBackupsText([{ volume: "pvc-1", project: "k8s", labels, scheduledTo: [] }]);
-  assert.match(text, /^pvc-1 +NONE +k8s +shop\/db +tier=.*gold$/m);
+  assert.match(text, /^pvc-1 +NONE +NONE +k8s +shop\/db +tier=.*gold$/m);
   assert.ok(!text.includes("\u001b"));
 });
