@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { chunkKey } from "../../brick/chunk/key.ts";
 import { Prng } from "../../brick/platform/prng.ts";
 import type { StoppedVolume } from "../../brick/rescue/stopped-volume.ts";
 import { KiB, MiB, sectorBytes, sectorsPerGrain } from "../../brick/sizes.ts";
@@ -26,7 +27,10 @@ const options = {
   gcOptions: { releasedShare: 0, idleMs: 0 },
 };
 
-/** Damage to one file may destroy at most one log segment's worth of data. */
+/**
+ * Damage to one file may destroy at most one log segment's worth of data. A segment also takes with
+ * it the changes of which it has only the map entry: unmaps, and writes whose chunk is in another.
+ */
 const lostSectorsMax = options.segmentBytes / sectorBytes;
 
 export interface RescueRotReport {
@@ -44,6 +48,8 @@ export interface RescueRotReport {
 /** The versions written to each sector, newest last. A version is never used twice. */
 class Versions {
   readonly #bySector = new Map<number, number[]>();
+  /** The chunk of each sector's newest write. */
+  readonly #chunks = new Map<number, Buffer>();
   #next = 1;
 
   /** Returns new data for the sectors. Each sector contains its own number and version. */
@@ -51,6 +57,12 @@ class Versions {
     const bytes = Buffer.alloc(count * sectorBytes);
     for (let at = 0; at < count; at += 1) {
       const version = this.#note(firstSector + at, this.#next++);
+      const grainAt = at - ((firstSector + at) % sectorsPerGrain);
+      const endBytes = (grainAt + sectorsPerGrain) * sectorBytes;
+      this.#chunks.set(
+        firstSector + at,
+        bytes.subarray(Math.max(0, grainAt) * sectorBytes, endBytes),
+      );
       for (let word = at * sectorBytes; word < (at + 1) * sectorBytes; word += 8) {
         bytes.writeUInt32BE(version, word);
         bytes.writeUInt32BE(firstSector + at, word + 4);
@@ -68,6 +80,13 @@ class Versions {
     versions.push(version);
     this.#bySector.set(sector, versions);
     return version;
+  }
+
+  /** Whether the sector was unmapped, or the segment names its newest chunk without holding it. */
+  isOnlyNamedIn(segment: Buffer, sector: number): boolean {
+    if (this.#bySector.get(sector)!.at(-1) === 0) return true;
+    const chunk = this.#chunks.get(sector)!;
+    return segment.includes(chunkKey(chunk)) && !segment.includes(chunk);
   }
 
   /** Sectors that were ever written. */
@@ -111,10 +130,11 @@ export async function rescueRot({
       const file = prng.pick(filesOf(copy!, prng.pick(damagedKinds)));
       const how = prng.pick(pageDamages);
       const place = path.join(copy!, file);
+      const segment = file.startsWith("log/") ? readFileSync(place) : null;
       writeFileSync(place, damageBytes(readFileSync(place), how, prng));
       report.damages += 1;
       try {
-        const found = await rescue(copy!, work!, versions);
+        const found = await rescue(copy!, work!, versions, segment);
         if (found === null) report.refused += 1;
         else if (found.lostSectors + found.oldSectors === 0) report.whole += 1;
         report.lostSectors += found?.lostSectors ?? 0;
@@ -190,22 +210,29 @@ function filesOf(folder: string, kind: RegExp): string[] {
   return names.filter((name) => kind.test(name));
 }
 
-/** Returns null if no cluster state that lists the volume could be read. */
-async function rescue(folder: string, work: string, versions: Versions) {
+/**
+ * Returns null if no cluster state that lists the volume could be read. If the damaged file is a
+ * log segment, `segment` is what it held before.
+ */
+async function rescue(folder: string, work: string, versions: Versions, segment: Buffer | null) {
   const files = new RealStoppedFiles(folder, work);
   try {
     const bricks = await StoppedBricks.open({ log: () => {} }, [{ files, identity: null }]);
     const record = bricks?.state.volumes[volumeName];
     if (bricks === null || record === undefined) return null;
     const volume = bricks.volume(record);
-    const found = await compare(volume, versions);
+    const { lost, old } = await compare(volume, versions);
+    const found = { lostSectors: lost.length, oldSectors: old.length };
     const isWarned = bricks.freshnessOf(volume).code === "incomplete";
     await bricks.close();
     assert.ok(
       found.oldSectors === 0 || isWarned,
       `${found.oldSectors} old sectors, and no warning`,
     );
-    assert.ok(found.lostSectors + found.oldSectors <= lostSectorsMax, JSON.stringify(found));
+    const destroyed = [...lost, ...old].filter(
+      (sector) => segment === null || !versions.isOnlyNamedIn(segment, sector),
+    );
+    assert.ok(destroyed.length <= lostSectorsMax, JSON.stringify(found));
     return found;
   } finally {
     await files.close();
@@ -214,7 +241,8 @@ async function rescue(folder: string, work: string, versions: Versions) {
 }
 
 async function compare(volume: StoppedVolume, versions: Versions) {
-  const counts = { lostSectors: 0, oldSectors: 0 };
+  const lost: number[] = [];
+  const old: number[] = [];
   const zeros = Buffer.alloc(sectorBytes);
   const seen = new Set<number>();
   await walkVolume(volume, async (grain) => {
@@ -228,14 +256,14 @@ async function compare(volume: StoppedVolume, versions: Versions) {
           : content.subarray(at * sectorBytes, (at + 1) * sectorBytes);
         seen.add(sector);
         if (versions.isNewest(sector, bytes)) continue;
-        counts[isMissing ? "lostSectors" : "oldSectors"] += 1;
+        (isMissing ? lost : old).push(sector);
       }
     }
     return [];
   });
   // A sector that the rescue did not return reads as zeros.
   for (const sector of versions.sectors()) {
-    if (!seen.has(sector) && !versions.isNewest(sector, zeros)) counts.oldSectors += 1;
+    if (!seen.has(sector) && !versions.isNewest(sector, zeros)) old.push(sector);
   }
-  return counts;
+  return { lost, old };
 }
