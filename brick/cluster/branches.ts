@@ -309,6 +309,12 @@ export function historyOf({ snapshots, journals }: ClusterState, volume: VolumeR
   return [volume, ...own, ...(journals[volume.uuid]?.lines ?? [])];
 }
 
+/** The branches whose records the volume or its history may read. */
+export function branchesReadBy(state: ClusterState, volume: VolumeRecord): Set<number> {
+  const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
+  return new Set(points.map(({ branch }) => branch));
+}
+
 function asReader(volume: VolumeRecord): Reader {
   const { branch, origins } = volume;
   return { ...redundancyOf(volume), points: [{ branch, generation: liveGeneration }, ...origins] };

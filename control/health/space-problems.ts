@@ -9,7 +9,7 @@ import { isLasting, writePlacement } from "../../brick/cluster/placement/placeme
 import { copiesNeeded } from "../../brick/cluster/placement/redundancy.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import {
-  copiesPossible,
+  copiesWritable,
   isMappedKnown,
   mappedBytes,
   writableBytesBy,
@@ -80,7 +80,7 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
 function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding[] {
   const all = [...stats.values()];
   const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
-  const copies = copiesPossible(stats, usualCopies(Object.values(state.volumes)));
+  const copies = copiesWritable(stats, usualCopies(Object.values(state.volumes)));
   // A brick's free space is usable only if other bricks have space for the data's other copies.
   const free = copies * writableBytesBy(state, stats, copies);
   if (used + free === 0) return [];

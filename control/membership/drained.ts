@@ -1,4 +1,4 @@
-import { historyOf } from "../../brick/cluster/branches.ts";
+import { branchesReadBy } from "../../brick/cluster/branches.ts";
 import {
   type ClusterState,
   isLed,
@@ -32,8 +32,7 @@ export function looksComplete(state: ClusterState): boolean {
 
 /** Whether further copies are deferred for data that the volume or its history may read. */
 export function isRaiseDeferred(state: ClusterState, volume: VolumeRecord): boolean {
-  const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
-  const read = new Set(points.map(({ branch }) => branch));
+  const read = branchesReadBy(state, volume);
   for (const { branch, origins } of state.flattenings ?? []) {
     if (read.has(origins[0]!.branch)) read.add(branch);
   }

@@ -366,8 +366,13 @@ export function isMappedKnown(
   return counted >= shards.length && !all.some((report) => report.mappedGuesses.includes(branch));
 }
 
+/** Whether some primary knows of chunks with too few copies. */
+export function areCopiesMissing(stats: ReadonlyMap<number, BrickStats>): boolean {
+  return [...stats.values()].some(({ repairShort }) => repairShort > 0);
+}
+
 /** The copies that a write gets now: no more than there are answering bricks that store data. */
-export function copiesPossible(stats: ReadonlyMap<number, BrickStats>, copies: number): number {
+export function copiesWritable(stats: ReadonlyMap<number, BrickStats>, copies: number): number {
   return Math.min(copies, [...stats.values()].filter((brick) => brick.capacityBytes > 0).length);
 }
 

@@ -238,7 +238,7 @@ export const tenantMutants: readonly Mutant[] = [
     },
     {
       name: "raises: a clone does not wait for its origins",
-      file: "control/membership/drained.ts",
+      file: "brick/cluster/branches.ts",
       text: "[line, ...line.origins]",
       instead: "[line]",
       scenario: "a raise that has to wait holds back only the volumes that read its data",

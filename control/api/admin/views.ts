@@ -20,7 +20,7 @@ import { conditionFinder } from "../../health/volumes/volume-conditions.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import {
   type BrickStats,
-  copiesPossible,
+  copiesWritable,
   isMappedKnown,
   mappedBytes,
   writableBytesBy,
@@ -79,7 +79,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
   return volumes.map((volume) => {
     const { name, formerName, uuid, sizeBytes, copies, readOnly } = volume;
     const usedBytes = mapped.get(volume.branch) ?? 0;
-    writableByCopies[copies] ??= writableBytesBy(state, stats, copiesPossible(stats, copies));
+    writableByCopies[copies] ??= writableBytesBy(state, stats, copiesWritable(stats, copies));
     const allowed = Object.entries(volume.access)
       .map(([host, grant]) => ({ host, ...grantView(grant) }))
       .sort((a, b) => (a.host < b.host ? -1 : 1));

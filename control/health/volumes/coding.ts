@@ -1,4 +1,4 @@
-import { historyOf } from "../../../brick/cluster/branches.ts";
+import { branchesReadBy } from "../../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { growSlackMin, slackOf } from "../../../brick/cluster/placement/slack.ts";
@@ -32,8 +32,7 @@ export function codingOf(facts: Facts, volume: VolumeRecord): Volume["coding"] {
   if (!mayBeConverted(volume)) return undefined;
   if (!totals.has(facts)) totals.set(facts, codeCounts(state, stats));
   const { branches, isComplete, bytesPerSecond, allDueBytes } = totals.get(facts)!;
-  const points = historyOf(state, volume).flatMap((line) => [line, ...line.origins]);
-  const read = [...new Set(points.map(({ branch }) => branch))];
+  const read = [...branchesReadBy(state, volume)];
   const counts = sumOfCounts(read.flatMap((branch) => branches.get(branch) ?? []));
   const { dataBytes, waitingBytes, dueBytes } = counts;
   if (!changesForm(volume) && isComplete && waitingBytes === 0) return undefined;

@@ -10,6 +10,7 @@ import { isGone, volumesIn } from "../../../brick/cluster/losses.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { areCopiesMissing } from "../../node/brick-stats.ts";
 import { bricksText, counted, isAre, listText } from "../../state/counted-text.ts";
 import { isShardStranded } from "../../state/shards/loss-commands.ts";
 import {
@@ -184,8 +185,7 @@ function uncountedCopies({ state, stats }: HealthInput): Finding[] {
   const isSettled = Object.values(state.bricks).every(
     ({ status, moving }) => !moving && (status === "up" || status === "removed"),
   );
-  const isShort = [...stats.values()].some(({ repairShort }) => repairShort > 0);
-  if (!isShort || !isSettled) return [];
+  if (!areCopiesMissing(stats) || !isSettled) return [];
   return [
     {
       code: "copies_missing",
@@ -224,8 +224,7 @@ function missingCopies(facts: HealthInput): Finding[] {
   } as const;
   if (leftBytes > 0) {
     // An operator has raised a volume's copy count, which is shown as a job, not as a problem.
-    const isShort = [...stats.values()].some(({ repairShort }) => repairShort > 0);
-    if (widenedVolumes(state).length > 0 && !isShort) return [];
+    if (widenedVolumes(state).length > 0 && !areCopiesMissing(stats)) return [];
     return [
       {
         ...common,

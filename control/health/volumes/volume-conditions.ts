@@ -2,6 +2,7 @@ import { isLed, type VolumeRecord } from "../../../brick/cluster/cluster-state.t
 import { copiesLeft, lostShards, shardLosses } from "../../../brick/cluster/losses.ts";
 import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
 import type { Condition } from "../../api/resources/volume-condition.ts";
+import { areCopiesMissing } from "../../node/brick-stats.ts";
 import { dataBricks, downBricks, type Facts, volumesNeeding } from "../safety.ts";
 import { lacksSpace } from "../space-problems.ts";
 
@@ -17,7 +18,7 @@ export function conditionFinder(facts: Facts): (volume: VolumeRecord) => Conditi
   const away = downBricks(state);
   const unreachable = new Set(away.length === 0 ? [] : volumesNeeding(facts, away));
   const brickCount = dataBricks(state).length;
-  const isShort = away.length > 0 || [...stats.values()].some(({ repairShort }) => repairShort > 0);
+  const isShort = away.length > 0 || areCopiesMissing(stats);
   return (volume) => {
     const { branch, copies, shards } = volume;
     if (hit.has(branch) || shards.some((shard) => lost.has(shard))) return "data_lost";
