@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { MiB } from "../../brick/sizes.ts";
+import { grainBytes, MiB } from "../../brick/sizes.ts";
 import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { run } from "../harness/run-tool-io.ts";
@@ -74,7 +74,12 @@ test("three copies are refused, and the data go straight to 4+2", async (t) => {
   await cluster.endisk("volume", "set", name, "--code", "4+2");
   await waitForWork();
   const { coding } = await cluster.callApi("GET /v1/volumes/{name}", { name });
-  assert.ok(coding!.codedBytes >= imageBytes);
+  // A hedged write can leave a third copy, which garbage collection now enters into the map. Such
+  // a chunk lacks no redundancy, so it is coded only when it is cold.
+  const foundCount = await cluster.total("endisk_gc_corrections_total", [1, 2, 3, 4, 5, 6]);
+  const found = `${coding!.codedBytes} bytes are coded, and ${foundCount} third copies were found`;
+  assert.ok(coding!.codedBytes + foundCount * grainBytes >= imageBytes, found);
+  t.diagnostic(found);
   const { items } = await cluster.callApi("GET /v1/events", { limit: 1000 });
   assert.deepEqual(
     items.filter(({ kind }) => kind === "brick_full"),
