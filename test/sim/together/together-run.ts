@@ -134,7 +134,7 @@ class TogetherRun {
   async #watchSpace(jobs: readonly Job[] = []): Promise<void> {
     // A pinned copy can outgrow its brick although the cluster has space. Status advises on that.
     for (const { kind, volume, waitsFor = "" } of jobs) {
-      if (kind !== "pin" || !waitsFor.includes("full")) continue;
+      if (kind !== "pin" || !waitsFor.includes("free some space")) continue;
       await this.#operator.ask("POST /v1/volumes/{name}/pin", { name: volume! });
       this.#count("unpinned");
     }
