@@ -21,7 +21,7 @@ export const exitCodeMeanings: Record<keyof typeof exitCode, string> = {
   conflict: "it exists already, or the present state or a quota forbids the change",
   refused: "a secret or token is wrong, missing, used up or expired, or others can read its file",
   inUse: "the data directory, an address, an image or a block device is in use",
-  unhealthy: "a check found something wrong, or a rescue or restore to a file is incomplete",
+  unhealthy: "a check found something wrong, or a rescue or restore is incomplete",
 };
 
 export const exitCodeHelp = Object.entries(exitCode).reduce(

@@ -1,22 +1,34 @@
-import type { VolumeBackup } from "../cluster/snapshot-source.ts";
+import type { BackupGrain } from "../cluster/snapshot-source.ts";
 import { grainBytes } from "../sizes.ts";
-import type { BackupRecord } from "./backup-record.ts";
-import { blockHash, fanOut } from "./digest.ts";
-import { type Entries, type Entry, entryIn, isZero } from "./page.ts";
-import { DamagedBackupError, type Repository } from "./repository.ts";
+import { type BackupRecord, topOf } from "./backup-record.ts";
+import { blockHash, fanOut, pageCounts } from "./digest.ts";
+import { type Entries, type Entry, entryIn, isZero, pageOf, unknownEntry } from "./page.ts";
+import { DamagedBackupError, type Repository, unlessDamagedBackup } from "./repository.ts";
 
 /** How many leaf pages of the backup's hash tree are cached (3 MiB in total). */
 const pagesMax = 256;
 
 /** Reads a volume from a backup, and verifies every block against the backup's digest. */
-export class BackupReader implements VolumeBackup {
+export class BackupReader {
   readonly record: BackupRecord;
   readonly #repository: Repository;
   readonly #leaves: Entries;
   readonly #pages = new Map<number, Promise<Buffer>>();
 
+  /** Rejects with a DamagedBackupError if the top page is damaged, so that nothing can be read. */
   static async open(repository: Repository, record: BackupRecord): Promise<BackupReader> {
-    return new BackupReader(repository, record, await repository.leaves(record));
+    const top = topOf(record);
+    const readSound = async (entries: readonly Entry[]): Promise<Buffer[]> => {
+      if (entries[0]!.hash.equals(top.hash)) return repository.readPages(entries);
+      const pages = await unlessDamagedBackup(() => repository.readPages(entries));
+      if (pages !== null) return pages;
+      if (entries.length === 1) return [pageOf(new Array(fanOut).fill(unknownEntry))];
+      const singly: Buffer[] = [];
+      for (const entry of entries) singly.push(...(await readSound([entry])));
+      return singly;
+    };
+    const leaves = await repository.leaves(record, undefined, readSound);
+    return new BackupReader(repository, record, leaves);
   }
 
   private constructor(repository: Repository, record: BackupRecord, leaves: Entries) {
@@ -53,8 +65,19 @@ export class BackupReader implements VolumeBackup {
   }
 
   /** Like `read`, but marks unreadable blocks as "damaged" instead of rejecting. */
-  async readSound(firstGrain: number, count: number): Promise<(Buffer | null | "damaged")[]> {
-    const entries = await this.entries(firstGrain, count);
+  async readSound(firstGrain: number, count: number): Promise<BackupGrain[]> {
+    const grains: BackupGrain[] = [];
+    while (grains.length < count) {
+      const first = firstGrain + grains.length;
+      const inLeaf = Math.min(count - grains.length, fanOut - (first % fanOut));
+      grains.push(...(await this.#readInLeaf(first, inLeaf)));
+    }
+    return grains;
+  }
+
+  async #readInLeaf(firstGrain: number, count: number): Promise<BackupGrain[]> {
+    const entries = await unlessDamagedBackup(() => this.entries(firstGrain, count));
+    if (entries === null) return new Array(count).fill("damaged");
     const filled = entries.filter((entry) => !isZero(entry));
     const blocks = await this.#repository.blocks.read(filled.map(({ place }) => place));
     let next = 0;
@@ -79,10 +102,23 @@ export class BackupReader implements VolumeBackup {
   #page(leaf: number): Promise<Buffer> {
     const known = this.#pages.get(leaf);
     if (known !== undefined) return known;
-    const page = this.#repository.readPages([this.#leaves.at(leaf)]).then(([found]) => found!);
+    const page = this.#readLeaf(leaf);
     if (this.#pages.size >= pagesMax) this.#pages.delete(this.#pages.keys().next().value!);
     this.#pages.set(leaf, page);
     page.catch(() => this.#pages.delete(leaf));
+    return page;
+  }
+
+  /** A leaf below a damaged page is looked up from the top, since that page may be back. */
+  async #readLeaf(leaf: number): Promise<Buffer> {
+    const read = async (entry: Entry) =>
+      isZero(entry) ? pageOf([]) : (await this.#repository.readPages([entry]))[0]!;
+    const known = this.#leaves.at(leaf);
+    if (!known.hash.equals(unknownEntry.hash)) return read(known);
+    let page = await read(topOf(this.record));
+    for (let level = pageCounts(this.sizeBytes).length - 2; level >= 0; level -= 1) {
+      page = await read(entryIn(page, Math.floor(leaf / fanOut ** level) % fanOut));
+    }
     return page;
   }
 }

@@ -34,6 +34,9 @@ export interface Entry {
 const noPlace = Buffer.alloc(placeBytes);
 export const zeroEntry: Entry = { hash: zeroHash, place: noPlace };
 
+/** Stands for the entries of a damaged page, in memory only. No page has this hash. */
+export const unknownEntry: Entry = { hash: Buffer.alloc(hashBytes, 0xff), place: noPlace };
+
 export function isZero({ hash }: Pick<Entry, "hash">): boolean {
   return hash.equals(zeroHash);
 }

@@ -237,10 +237,14 @@ export class Repository {
     });
   }
 
-  /** Returns the leaf entries of a backup's hash tree. Calls `onPage` for each inner page. */
+  /**
+   * Returns the leaf entries of a backup's hash tree. Calls `onPage` for each inner page. Rejects
+   * as `read` does.
+   */
   async leaves(
     record: Pick<BackupRecord, "top" | "sizeBytes">,
     onPage: (entry: Entry, page: Buffer) => void = () => {},
+    read = (entries: readonly Entry[]) => this.readPages(entries),
   ): Promise<Entries> {
     const counts = pageCounts(record.sizeBytes);
     let level = new Entries(1);
@@ -253,7 +257,7 @@ export class Repository {
       for (let at = 0; at < filled.length; at += fanOut) {
         const some = filled.slice(at, at + fanOut);
         const entries = some.map((index) => level.at(index));
-        for (const [position, page] of (await this.readPages(entries)).entries()) {
+        for (const [position, page] of (await read(entries)).entries()) {
           onPage(entries[position]!, page);
           below.setPage(some[position]! * fanOut, page);
         }

@@ -24,14 +24,18 @@ export interface SnapshotSource {
   read(grains: readonly number[]): Promise<Buffer[]>;
 }
 
+/** Null is all zeros. "damaged" means that the repository answers, but lacks the right bytes. */
+export type BackupGrain = Buffer | null | "damaged";
+
 /** Read access to a backup, for a volume that is being restored from it. */
 export interface VolumeBackup {
+  /** 0 if nothing is left of the backup. */
   readonly sizeBytes: number;
   /**
-   * Reads `count` grains and verifies them against the backup's digest. An all-zero grain is null.
+   * Reads `count` grains and verifies them against the backup's digest.
    * Rejects with a StoreError while the repository cannot be read.
    */
-  read(firstGrain: number, count: number): Promise<(Buffer | null)[]>;
+  read(firstGrain: number, count: number): Promise<BackupGrain[]>;
   /**
    * The first grain from `grain` on that may have data, or the grain count. Rejects like `read`.
    */

@@ -5,7 +5,7 @@ import type { RepositoryAccess } from "../../brick/backup/store/repository-acces
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { repositoryById } from "../../brick/cluster/records/backups.ts";
-import type { VolumeBackup } from "../../brick/cluster/snapshot-source.ts";
+import type { BackupGrain, VolumeBackup } from "../../brick/cluster/snapshot-source.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { json, message, rawBytes } from "../../brick/rpc/message.ts";
@@ -17,7 +17,7 @@ import type { RepositoryKeys } from "./repository-keys.ts";
  * Reads backup data for volumes that are being restored. A gateway on any brick sends its reads to
  * the one brick that serves the repository. The reply is big-endian:
  *
- *     status[1] = 0, has data[count] (1 or 0 per grain), the data of those grains
+ *     status[1] = 0, kind[count] (`grainKind`), the data of the grains that have any
  *     status[1] = 1, the reason in UTF-8
  *
  * A count of 0 asks for the next grain that may have data. The reply is status[1] = 0, grain[6].
@@ -35,6 +35,7 @@ const grainsPerMessage = 16;
 /** A brick keeps at most this many backups open. */
 const openMax = 8;
 const grainNumberBytes = 6;
+const grainKind = { zeros: 0, data: 1, damaged: 2 } as const;
 
 const readRequest = z.object({
   /** The repository's id. */
@@ -83,7 +84,7 @@ export class BackupReads implements BackupSource {
     return {
       sizeBytes,
       read: async (firstGrain, count) => {
-        const parts: Promise<(Buffer | null)[]>[] = [];
+        const parts: Promise<BackupGrain[]>[] = [];
         for (let at = 0; at < count; at += grainsPerMessage) {
           const part = Math.min(grainsPerMessage, count - at);
           const request = { ...from, firstGrain: firstGrain + at, count: part };
@@ -114,7 +115,9 @@ export class BackupReads implements BackupSource {
   }
 
   async #answer({ repository, backup, firstGrain, count }: ReadRequest): Promise<Buffer[]> {
-    const name = `${repository} ${backup}`;
+    // A repository may be moved to a sound copy while its old place still answers.
+    const { address, endpoint, sealed } = repositoryById(this.#deps.state(), repository) ?? {};
+    const name = [address, endpoint, sealed, backup].join(" ");
     const opened = this.#open.get(name) ?? this.#openBackup(repository, backup);
     this.#open.delete(name);
     this.#open.set(name, opened);
@@ -124,6 +127,8 @@ export class BackupReads implements BackupSource {
     try {
       const found = await opened;
       if (count === 0) return [encodeGrainNumber(await found.nextData(firstGrain))];
+      // A backup of which nothing is left may be put back.
+      if (found.sizeBytes === 0) this.#open.delete(name);
       return encodeGrains(await found.read(firstGrain, count));
     } catch (error) {
       // The worker process may have exited, so open the backup again on the next read.
@@ -146,15 +151,18 @@ function unreachable(message: string): StoreError {
   return new StoreError("unreachable", message);
 }
 
-function encodeGrains(grains: readonly (Buffer | null)[]): Buffer[] {
-  const filled = Buffer.from(grains.map((grain) => (grain === null ? 0 : 1)));
-  return [filled, ...grains.filter((grain) => grain !== null)];
+function encodeGrains(grains: readonly BackupGrain[]): Buffer[] {
+  const kinds = grains.map(
+    (grain) => grainKind[Buffer.isBuffer(grain) ? "data" : (grain ?? "zeros")],
+  );
+  return [Buffer.from(kinds), ...grains.filter((grain) => Buffer.isBuffer(grain))];
 }
 
-function decodeGrains(answer: Buffer, count: number): (Buffer | null)[] | null {
+function decodeGrains(answer: Buffer, count: number): BackupGrain[] | null {
   let at = count;
-  const grains = Array.from(answer.subarray(0, at), (isFilled) => {
-    if (isFilled === 0) return null;
+  const grains = Array.from(answer.subarray(0, at), (kind): BackupGrain => {
+    if (kind === grainKind.zeros) return null;
+    if (kind === grainKind.damaged) return "damaged";
     at += grainBytes;
     return answer.subarray(at - grainBytes, at);
   });

@@ -9,6 +9,7 @@ import type { CommandOf } from "../state/commands.ts";
 /**
  * The cluster state remembers each volume's newest backup. A store can drop that backup and look
  * sound, so verification compares the two. Status must not call a backup good once it is gone.
+ * The ids of earlier backups are not remembered, so those that went with it are named by time.
  */
 
 export interface VerifyDeps {
@@ -23,7 +24,7 @@ export async function verifyRepository(
   id: string,
   access: RepositoryAccess,
   share: number,
-): Promise<{ readBytes: number; damaged: FoundBackup[] }> {
+): Promise<{ readBytes: number; damaged: (FoundBackup & { goneAfterMs?: number })[] }> {
   // A backup that completes or expires meanwhile is in only one of the two states.
   const before = new Set(state().backedUp.map(idStartOf));
   // No listing of its own: a store could show there what it has kept out of the verification.
@@ -33,7 +34,11 @@ export async function verifyRepository(
     const isListed = found.some(({ backup }) => backup.startsWith(start));
     return known.repository === id && before.has(start) && !isListed;
   });
-  const damaged = [...verified.damaged, ...gone.map((known) => describe(state(), known))];
+  const vanished = gone.map((known) => {
+    const goneAfterMs = goneCommand(state(), known, found).older?.takenMs ?? 0;
+    return { ...describe(state(), known), goneAfterMs };
+  });
+  const damaged = [...verified.damaged, ...vanished];
   await submit({ type: "noteRepository", id, damagedCount: damaged.length });
   for (const known of gone) await submit(goneCommand(state(), known, found));
   return { readBytes: verified.readBytes, damaged };

@@ -43,12 +43,15 @@ export const workAnswers = {
   initialize: text,
   test: z.array(z.object({ what: text, ok: z.boolean(), result: text })),
   list: z.array(backup),
-  /** The `sampledDataBytes` of a backup. */
-  measure: count,
+  /** The `sampledDataBytes` of a backup, or null if none of it can be read. */
+  measure: count.nullable(),
   remove: z.null(),
   lock: z.null(),
   prune: z.object({ freedBytes: count, laterBytes: count }),
-  verify: z.object({ readBytes: count, damaged: z.array(backup) }),
+  verify: z.object({
+    readBytes: count,
+    damaged: z.array(backup.extend({ goneAfterMs: count.optional() })),
+  }),
 } as const;
 
 export type WorkName = keyof typeof workAnswers;

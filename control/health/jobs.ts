@@ -11,8 +11,10 @@ import { flatteningOf } from "../../brick/cluster/flattening.ts";
 import { shareBytesOf } from "../../brick/cluster/placement/fair-share.ts";
 import { spaceInView } from "../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../brick/cluster/placement/placement.ts";
+import { bytesIn, withoutRange } from "../../brick/cluster/records/loss-records.ts";
 import { sanitizeWhole } from "../../brick/logical-unit/sanitize.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
+import { awaitsConversion } from "../../brick/volume/restore/volume-restore.ts";
 import { type Job, job as jobSchema } from "../api/resources/cluster-resources.ts";
 import { progressView } from "../api/resources/fields.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
@@ -141,21 +143,34 @@ function erasures(facts: HealthInput): Job[] {
   });
 }
 
+const conversionWaitText =
+  "the bricks are nearly full, so it waits until its data are coded or compressed; if that takes hours, add a brick, delete data, or turn both off with `endisk volume set`";
+
 /** One job for each volume that is being restored from a backup. */
 function restores(facts: HealthInput): Job[] {
-  return Object.values(facts.state.volumes).flatMap(({ name, restore }) => {
+  return Object.values(facts.state.volumes).flatMap((volume) => {
+    const { name, restore } = volume;
     if (restore === undefined) return [];
-    const { doneBytes, sizeBytes, fault } = restore;
+    const { sizeBytes, fault, damage, isLossAccepted = false } = restore;
+    const { ranges = [], passedBytes = restore.doneBytes } = damage ?? {};
+    const doneBytes = passedBytes - bytesIn(withoutRange(ranges, [passedBytes, sizeBytes]));
+    const isRestRestored = passedBytes === sizeBytes;
+    const pause = awaitsConversion(facts.state, volume) ? conversionWaitText : "";
+    const waitsFor = fault || (isRestRestored && !isLossAccepted ? "its backup is damaged" : pause);
     const sinceMs = notedAt(facts, "volume_created", `volume ${name}`);
-    const isMoving = sinceMs > 0 && fault === "";
+    const isMoving = sinceMs > 0 && waitsFor === "";
     const bytesPerSecond = isMoving ? (doneBytes / Math.max(1, facts.wallMs - sinceMs)) * 1000 : 0;
-    return [
-      running(
-        { kind: "restore", volume: name, what: `restoring volume ${name} from its backup` },
-        progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
-        fault,
-      ),
-    ];
+    const job = running(
+      { kind: "restore", volume: name, what: `restoring volume ${name} from its backup` },
+      progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
+      waitsFor,
+    );
+    if (damage === undefined || isLossAccepted) return job;
+    const damaged = ranges.map(([first, end]) => ({
+      offsetBytes: first,
+      lengthBytes: end - first,
+    }));
+    return { ...job, damage: { ranges: damaged, restRestored: isRestRestored } };
   });
 }
 

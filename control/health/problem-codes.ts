@@ -69,6 +69,7 @@ export const problemTable = {
     "warning",
     "A volume cannot get the rest of its data from its backup at present.",
   ],
+  restore_damaged: ["warning", "A volume cannot be restored completely: its backup is damaged."],
   backup_stuck: ["warning", "Volumes cannot be backed up to a repository at present."],
   backup_failed: ["warning", "The last backup of a volume to a repository failed."],
   backup_old: ["warning", "A volume's last good backup is older than twice its interval."],

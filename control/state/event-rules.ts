@@ -219,7 +219,10 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
     events.push(onVolume(volume, "limits_changed", `volume ${name} ${now}`));
   }
   if (old.restore !== undefined && volume.restore === undefined) {
-    const text = `volume ${name} is fully restored from backup ${old.restore.digest.slice(0, 8)}`;
+    const from = `restored from backup ${old.restore.digest.slice(0, 8)}`;
+    const text = old.restore.isLossAccepted
+      ? `volume ${name} is ${from}, without any parts that were still damaged`
+      : `volume ${name} is fully ${from}`;
     events.push(onVolume(volume, "backup_restored", text));
   }
   if (old.open !== volume.open) {

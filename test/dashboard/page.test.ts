@@ -279,6 +279,27 @@ test("a backup is restored from a list, as a new volume", async () => {
   await context.close();
 });
 
+test("the loss in a damaged restore is accepted on its volume's page", async () => {
+  const { page, context } = await visit(browser, desk);
+  const [cluster, volume] = [sampleCluster(), "postgres-main"];
+  const damage = { ranges: [{ offsetBytes: 0, lengthBytes: 65_536 }], restRestored: true };
+  const job = { kind: "restore", state: "running", what: "restoring", volume, damage } as const;
+  const overview = { ...cluster.live.overview, jobs: [job] };
+  server.show({ ...cluster, live: { ...cluster.live, overview } });
+  let asked: unknown = null;
+  await page.route("**/v1/backups/accept-loss", (route) => {
+    asked = route.request().postDataJSON();
+    return route.fulfill({ json: {} });
+  });
+  await page.goto(`${server.url}/volumes/${volume}`);
+  await page.getByRole("button", { name: "Accept loss" }).click();
+  await page.getByRole("dialog").getByRole("textbox").fill(volume);
+  await page.getByRole("button", { name: "Give up" }).click();
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  assert.deepEqual(asked, { volume });
+  await context.close();
+});
+
 test("a running backup is cancelled from its row", async () => {
   const { page, context } = await visit(browser, desk);
   let asked: unknown = null;

@@ -60,7 +60,7 @@ export const restoreMutants: readonly Mutant[] = [
     {
       name: "policy: a coded restore fills the bricks with copies",
       file: "brick/volume/restore/volume-restore.ts",
-      text: " || this.#awaitsConversion()",
+      text: "if (this.#awaitsConversion()) return null;",
       instead: "",
       scenario: "a restore that fits only coded waits for its conversion, and fills no brick",
     },
@@ -81,6 +81,56 @@ export const restoreMutants: readonly Mutant[] = [
       text: " || isSkipped(uuid)",
       instead: "",
       scenario: "a backup skips one volume and completes the other, despite a power cut",
+    },
+  ]),
+  ...inFile("test/sim/backups/hostile-stores.test.ts", [
+    {
+      name: "salvage: a restore stays at the old address",
+      file: "control/backup/backup-reads.ts",
+      text: "[address, endpoint, sealed, backup]",
+      instead: "[repository, backup]",
+      scenario: "a restore from a damaged repository completes when that moves to a sound copy",
+    },
+    {
+      name: "salvage: an unmounted store counts as damaged",
+      file: "brick/backup/worker/local-worker.ts",
+      text: 'grains.includes("damaged")',
+      instead: "false",
+      scenario:
+        "a restore names a missing pack's bytes, and only an accepted loss makes them errors",
+    },
+    {
+      name: "salvage: a damaged grain reads as zeros",
+      file: "brick/volume/restore/volume-restore.ts",
+      text: "if (!damaged.includes(grain)) ",
+      instead: "",
+      scenario:
+        "a restore names a missing pack's bytes, and only an accepted loss makes them errors",
+    },
+    {
+      name: "salvage: no check reports an accepted loss",
+      file: "control/state/backups/restore-commands.ts",
+      text: "withLossCheckDue(after)",
+      instead: "after",
+      scenario:
+        "a restore names a missing pack's bytes, and only an accepted loss makes them errors",
+    },
+    {
+      name: "salvage: verify does not say since when backups are gone",
+      file: "control/backup/missing-backups.ts",
+      text: ".older?.takenMs ?? 0",
+      instead: " && 0",
+      scenario:
+        "a backup that its store has dropped is reported, and is no longer the last good one",
+    },
+  ]),
+  ...inFile("test/sim/api/fit.test.ts", [
+    {
+      name: "salvage: a pause counts as an error",
+      file: "brick/volume/restore/volume-restore.ts",
+      text: 'isIdle ? ""',
+      instead: 'isIdle ? "it waits until its data are coded"',
+      scenario: "a restore that fits only coded waits for its conversion, and fills no brick",
     },
   ]),
   ...inFile("brick/volume/restore/grains-here.test.ts", [

@@ -52,8 +52,8 @@ export interface BackupWorker {
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone>;
   /** The digest that backups of the snapshot have, as 64 hex digits. Reads all its data. */
   digest(source: SnapshotSource): Promise<string>;
-  /** The `sampledDataBytes` of a backup. It takes no lock. */
-  measure(access: RepositoryAccess, backup: string): Promise<number>;
+  /** The `sampledDataBytes` of a backup, or null if none of it can be read. It takes no lock. */
+  measure(access: RepositoryAccess, backup: string): Promise<number | null>;
   /** Opens a backup to restore a volume from it, and locks it for a few days. */
   open(access: RepositoryAccess, backup: string): Promise<VolumeBackup>;
   /** Stops the child process. Calls in flight are rejected. */

@@ -65,6 +65,13 @@ const reserveEveryMs = 12 * 3_600_000;
 /** During a long call, backup servers that sent wrong data are reported this often. */
 const damageEveryMs = 10_000;
 
+/** A backup whose record or top page is damaged or gone. */
+const unreadableBackup: VolumeBackup = {
+  sizeBytes: 0,
+  read: async (_first, count) => new Array(count).fill("damaged"),
+  nextData: async (grain) => grain,
+};
+
 /** The `BackupWorker` that runs repository operations in the current process. */
 export class LocalWorker implements BackupWorker {
   readonly troubles = new StoreTroubles();
@@ -73,7 +80,7 @@ export class LocalWorker implements BackupWorker {
   readonly #writers = new Set<{ readonly place: string; readonly isPrune: boolean }>();
   readonly #watches = new WeakMap<BackupStore, WatchedStore>();
   /** An LRU cache of readers of the backups that are being restored, most recent last. */
-  readonly #readers = new Map<string, Promise<BackupReader>>();
+  readonly #readers = new Map<string, Promise<BackupReader | null>>();
   /** When each backup being restored was last locked against deletion. */
   readonly #reservedMs = new Map<string, number>();
   /** How often damage has been noted, by place. */
@@ -265,14 +272,18 @@ export class LocalWorker implements BackupWorker {
     return (await digestOfSource(source)).toString("hex");
   }
 
-  async measure(access: RepositoryAccess, backup: string): Promise<number> {
+  async measure(access: RepositoryAccess, backup: string): Promise<number | null> {
     const { sizeBytes, read } = await this.#openUnlocked(access, backup);
-    return sampledDataBytes(sizeBytes, async (grain) => (await read(grain, 1))[0]!);
+    if (sizeBytes === 0) return null;
+    return sampledDataBytes(sizeBytes, async (grain) => {
+      const [found] = await read(grain, 1);
+      return found === "damaged" ? null : found!;
+    });
   }
 
   async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
     const opened = await this.#openUnlocked(access, backup);
-    await this.#reserve(access, backup);
+    if (opened !== unreadableBackup) await this.#reserve(access, backup);
     return opened;
   }
 
@@ -280,11 +291,12 @@ export class LocalWorker implements BackupWorker {
     const name = `${placeKey(access)} ${backup}`;
     let reader = this.#readers.get(name);
     if (reader === undefined) {
-      reader = this.#with(access, async (repository) => {
-        const found = await repository.backup(backupsFolder + backup);
-        if (found !== null) return BackupReader.open(repository, found.record);
-        throw new StoreError("wrong", `the backup was deleted from ${access.address}`);
-      });
+      reader = this.#with(access, (repository) =>
+        unlessDamagedBackup(async () => {
+          const found = await repository.backup(backupsFolder + backup);
+          return found && BackupReader.open(repository, found.record);
+        }),
+      );
       reader.catch(() => this.#readers.delete(name));
     }
     this.#readers.delete(name);
@@ -293,8 +305,16 @@ export class LocalWorker implements BackupWorker {
       if (this.#readers.size > readersMax) this.#readers.delete(oldest);
     }
     const opened = await reader;
-    const read = (first: number, count: number) =>
-      this.#using(access, () => opened.read(first, count));
+    if (opened === null) {
+      this.#readers.delete(name);
+      return unreadableBackup;
+    }
+    const read = async (first: number, count: number) => {
+      const grains = await this.#using(access, () => opened.readSound(first, count));
+      // An empty place lacks every pack, too. Opening the repository rejects then.
+      if (grains.includes("damaged")) await this.#with(access, async () => {});
+      return grains;
+    };
     return { sizeBytes: opened.sizeBytes, read, nextData: (grain) => opened.nextData(grain) };
   }
 

@@ -1,4 +1,5 @@
 import { type BirpcReturn, createBirpc } from "birpc";
+import type { BackupGrain } from "../../cluster/snapshot-source.ts";
 import { StoreError, type StoreFault } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type {
@@ -35,10 +36,14 @@ export interface WorkerCalls {
   abort(run: number): void;
   digest(run: number, sizeBytes: number): Promise<string>;
   sizeOf(access: RepositoryAccess, backup: string): Promise<number>;
-  read(access: RepositoryAccess, backup: string, first: number, count: number): Promise<Grains>;
+  read(
+    access: RepositoryAccess,
+    backup: string,
+    first: number,
+    count: number,
+  ): Promise<BackupGrain[]>;
   nextData(access: RepositoryAccess, backup: string, grain: number): Promise<number>;
 }
-type Grains = (Buffer | null)[];
 
 /** The RPC methods that the brick offers to the backup worker process. */
 export interface BrickCalls {

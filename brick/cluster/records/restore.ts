@@ -1,4 +1,5 @@
 import { grainBytes } from "../../sizes.ts";
+import type { ByteRange } from "./loss-records.ts";
 
 /**
  * A volume restored from a backup can be used at once, while its data is still arriving.
@@ -24,7 +25,20 @@ export interface RestoreRecord {
   readonly doneBytes: number;
   /** A message that says why the restore is blocked and how to fix that. Empty if it is not. */
   readonly fault: string;
+  readonly damage?: RestoreDamage | undefined;
+  /** Set once an operator has given up what is damaged. The restore then marks that as lost. */
+  readonly isLossAccepted?: true;
 }
+
+/** The parts of a backup that a restore has passed over, because they are damaged or gone. */
+export interface RestoreDamage {
+  /** Whole grains, ascending. Beyond `damagedRangesMax`, neighbours are joined across their gap. */
+  readonly ranges: readonly ByteRange[];
+  /** Everything below this offset has been restored, except for `ranges`. */
+  readonly passedBytes: number;
+}
+
+export const damagedRangesMax = 256;
 
 /** The generation (snapshot counter) of restored data. Its branch is never snapshotted. */
 export const backedUpGeneration = 1;

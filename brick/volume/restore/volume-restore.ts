@@ -1,8 +1,17 @@
-import { grainsPerShardRun, type VolumeRecord } from "../../cluster/cluster-state.ts";
+import { isDeepStrictEqual } from "node:util";
+import {
+  type ClusterState,
+  grainsPerShardRun,
+  type VolumeRecord,
+} from "../../cluster/cluster-state.ts";
 import { isLasting } from "../../cluster/placement/failure-domain.ts";
 import { mayGrowOn } from "../../cluster/placement/slack.ts";
-import { restoreFaultMax, unrestoredGrains } from "../../cluster/records/restore.ts";
-import type { VolumeBackup } from "../../cluster/snapshot-source.ts";
+import {
+  type RestoreDamage,
+  restoreFaultMax,
+  unrestoredGrains,
+} from "../../cluster/records/restore.ts";
+import type { BackupGrain, VolumeBackup } from "../../cluster/snapshot-source.ts";
 import { changesForm, widthOf } from "../../cluster/volume-codes.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Clock, TimerHandle } from "../../platform/platform.ts";
@@ -12,6 +21,7 @@ import type { Gateway } from "../gateway/gateway.ts";
 import type { Restoring } from "../gateway/restoring.ts";
 import { Lookup } from "../gateway/shard-link.ts";
 import { backupGateway, backupRecord } from "./backup-gateway.ts";
+import { DamagedGrains } from "./damaged-grains.ts";
 import { RestoredGrains } from "./restored-grains.ts";
 
 export interface BackupSource {
@@ -27,6 +37,7 @@ export interface RestoreCommand {
   readonly epoch: number;
   readonly doneBytes: number;
   readonly fault: string;
+  readonly damage?: RestoreDamage;
 }
 
 export interface RestoreDeps {
@@ -46,12 +57,17 @@ const streamsMax = 8;
 const answerMsMax = 60_000;
 const retryMs = 1000;
 const noteEveryMs = 10_000;
-const conversionWaitText =
-  "the bricks are nearly full, so it waits until its data are coded or compressed; if that takes hours, add a brick, delete data, or turn both off with `endisk volume set`";
+/** Retries of damaged grains that no host waits for back off, since stores charge for reads. */
+const retryDamagedMsMax = 600_000;
 
 interface Run {
   readonly firstGrain: number;
   readonly count: number;
+}
+
+interface LackingRun extends Run {
+  /** Whether the grain was restored earlier, so that damage in the backup no longer matters. */
+  isStored(grain: number): boolean;
 }
 
 interface Waiter {
@@ -65,13 +81,18 @@ interface Waiter {
  *
  * The data goes to a separate branch, and always to the same address. So the writes are idempotent,
  * and repeating one, even from a stale gateway, does no harm.
+ *
+ * Damaged grains are passed over and retried: a pack may be missing only because the repository is
+ * still being copied. They are marked as lost only once an operator has accepted that.
  */
 export class VolumeRestore implements Restoring {
   readonly #deps: RestoreDeps;
   readonly #attached: AttachedVolume;
   /** The gateway that writes the restored data to a layer under the volume. */
   readonly #target: Gateway;
+  /** The grains that were fetched, including those in `#damaged`. */
   readonly #here: RestoredGrains;
+  readonly #damaged: DamagedGrains;
   readonly #waiters = new Map<number, Waiter[]>();
   /** Grains that commands wait for and that are not being fetched yet, oldest first. */
   readonly #asked = new Set<number>();
@@ -79,6 +100,10 @@ export class VolumeRestore implements Restoring {
   readonly #streams: Run[] = [];
   /** The background cursor. Grains before it are restored, in flight or requested on demand. */
   #next: number;
+  /** The cursor of the retry of damaged grains, which follows the background cursor's pass. */
+  #nextRetry = Number.POSITIVE_INFINITY;
+  #retriedMs = 0;
+  #retryDamagedMs = noteEveryMs;
   #fetches = 0;
   #backup: Promise<VolumeBackup> | null = null;
   #fault = "";
@@ -92,6 +117,9 @@ export class VolumeRestore implements Restoring {
     this.#attached = attached;
     this.#target = backupGateway(deps.gateway, attached);
     this.#here = new RestoredGrains(unrestoredGrains(attached.record.restore));
+    const damage = attached.record.restore?.damage;
+    this.#here.skipTo(Math.ceil((damage?.passedBytes ?? 0) / grainBytes));
+    this.#damaged = new DamagedGrains(damage?.ranges);
     this.#next = this.#here.upTo;
     this.#clock.soon(() => this.#startFetches());
     this.#noteLater();
@@ -102,11 +130,11 @@ export class VolumeRestore implements Restoring {
   }
 
   isHere(grain: number): boolean {
-    return this.#here.has(grain);
+    return this.#here.has(grain) && !this.#damaged.has(grain);
   }
 
   bring(grain: number, isWanted: () => boolean, done: () => void): void {
-    if (this.#ended || this.#here.has(grain)) {
+    if (this.#ended || this.isHere(grain)) {
       done();
       return;
     }
@@ -177,18 +205,45 @@ export class VolumeRestore implements Restoring {
     const isBusy = this.#attached.operationCount > 0;
     if (this.#asked.size > 0 || this.#fetches >= (isBusy ? 1 : otherFetchesMax)) return null;
     while (this.#next < this.#here.endGrain && !this.#isMissing(this.#next)) this.#next += 1;
-    if (this.#next >= this.#here.endGrain || this.#awaitsConversion()) return null;
-    return this.#missingFrom(this.#next, fetchGrainsMax);
+    if (this.#awaitsConversion()) return null;
+    if (this.#next >= this.#here.endGrain) return this.#retryRun();
+    const run = this.#missingFrom(this.#next, fetchGrainsMax);
+    this.#next += run.count;
+    return run;
   }
 
-  /** Data arrive as copies. If those filled the bricks, hosts and the conversion would stop. */
+  #retryRun(): Run | null {
+    const grain = this.#damaged.nextFrom(this.#nextRetry);
+    if (grain === null || this.#onTheirWay.has(grain)) return null;
+    const run = this.#missingFrom(grain, fetchGrainsMax);
+    this.#nextRetry = grain + run.count;
+    this.#retriedMs = this.#clock.nowMs();
+    return run;
+  }
+
+  /** Requests the damaged grains that commands wait for again, and all others when they are due. */
+  #retryDamaged(): void {
+    for (const [grain, waiters] of this.#waiters) {
+      this.#waiters.set(
+        grain,
+        waiters.filter(({ isWanted }) => isWanted()),
+      );
+      if (!this.#onTheirWay.has(grain)) this.#asked.add(grain);
+    }
+    const isDue = this.#clock.nowMs() - this.#retriedMs >= this.#retryDamagedMs;
+    if (!isDue && !this.#isLossAccepted) return;
+    const isRetrying = this.#damaged.nextFrom(this.#nextRetry) !== null;
+    if (isRetrying || this.#damaged.nextFrom(0) === null) return;
+    this.#nextRetry = 0;
+    this.#retryDamagedMs = Math.min(2 * this.#retryDamagedMs, retryDamagedMsMax);
+  }
+
+  get #isLossAccepted(): boolean {
+    return this.#attached.record.restore?.isLossAccepted === true;
+  }
+
   #awaitsConversion(): boolean {
-    const { record } = this.#attached;
-    if (!changesForm(record)) return false;
-    const state = this.#attached.state();
-    const bricks = Object.values(state.bricks).filter(isLasting);
-    const open = bricks.filter(({ number }) => mayGrowOn(state, number));
-    return open.length < Math.min(bricks.length, widthOf(record));
+    return awaitsConversion(this.#attached.state(), this.#attached.record);
   }
 
   #missingFrom(firstGrain: number, countMax: number): Run {
@@ -200,7 +255,7 @@ export class VolumeRestore implements Restoring {
   }
 
   #isMissing(grain: number): boolean {
-    return !this.#here.has(grain) && !this.#onTheirWay.has(grain);
+    return !this.isHere(grain) && !this.#onTheirWay.has(grain);
   }
 
   // Fetching one range of grains.
@@ -212,29 +267,36 @@ export class VolumeRestore implements Restoring {
       this.#asked.delete(grain);
     }
     this.#fetches += 1;
-    const fault = await this.#bringRun(run);
+    const outcome = await this.#bringRun(run);
     this.#fetches -= 1;
     for (const grain of grains) this.#onTheirWay.delete(grain);
     if (this.#ended) return;
-    this.#fault = fault;
-    if (fault === "") this.#arrived(grains);
-    else this.#tryLater(grains);
+    this.#fault = typeof outcome === "string" ? outcome : "";
+    if (typeof outcome === "string") this.#tryLater(grains);
+    else
+      this.#arrived(
+        grains,
+        outcome.filter((grain) => !this.isHere(grain)),
+      );
     this.#startFetches();
   }
 
-  #arrived(grains: readonly number[]): void {
+  #arrived(grains: readonly number[], damaged: readonly number[]): void {
+    this.#damaged.noteFetch(grains[0]!, grains.length, damaged);
     for (const grain of grains) {
       // The cached map record predates the restored data.
       this.#attached.map.outdate(grain);
       this.#here.add(grain);
     }
-    for (const grain of grains) this.#wake(grain);
-    if (this.#here.upTo === this.#here.endGrain) this.#note();
+    for (const grain of grains) if (!damaged.includes(grain)) this.#wake(grain);
+    const isPassed = this.#here.upTo === this.#here.endGrain;
+    if (isPassed && this.#damaged.nextFrom(0) === null) this.#note();
   }
 
   #tryLater(grains: readonly number[]): void {
     for (const grain of grains) if (this.#waiters.has(grain)) this.#asked.add(grain);
     this.#next = this.#here.upTo;
+    if (this.#damaged.has(grains[0]!)) this.#nextRetry = Math.min(this.#nextRetry, grains[0]!);
     if (this.#isPausing) return;
     this.#isPausing = true;
     this.#clock.after(retryMs, () => {
@@ -243,23 +305,28 @@ export class VolumeRestore implements Restoring {
     });
   }
 
-  /** Restores a range of grains from the backup. Returns an error message, or "" on success. */
-  async #bringRun(run: Run): Promise<string> {
+  /** Restores a range of grains. Returns those that stay damaged, or an error message. */
+  async #bringRun(run: Run): Promise<number[] | string> {
     const lacking = await this.#lackingOf(run);
-    if (lacking === null || this.#ended) return "";
+    if (lacking === null || this.#ended) return [];
     const found = await this.#read(lacking);
     if (typeof found === "string") return found;
     if (found.every((grain) => grain === null)) void this.#skipEmpty();
     const writes = dataRuns(found).map(({ at, data }) =>
       this.#target.write((lacking.firstGrain + at) * grainBytes, data),
     );
+    const damaged = found
+      .flatMap((grain, at) => (grain === "damaged" ? lacking.firstGrain + at : []))
+      .filter((grain) => !lacking.isStored(grain));
+    const lost = this.#isLossAccepted ? damaged.splice(0) : [];
+    writes.push(...lost.map((grain) => this.#target.markLost(grain * grainBytes, grainBytes)));
     for (const done of await Promise.all(writes)) {
       if (done.ok) continue;
       return done.fault.code === "no_space"
         ? "the bricks are full: add one, or delete something"
         : "the cluster cannot store it now, and tries again";
     }
-    return "";
+    return damaged;
   }
 
   /**
@@ -279,26 +346,29 @@ export class VolumeRestore implements Restoring {
   }
 
   /** Trims grains that an earlier attachment restored off both ends. Null if none is left. */
-  async #lackingOf({ firstGrain, count }: Run): Promise<Run | null> {
+  async #lackingOf({ firstGrain, count }: Run): Promise<LackingRun | null> {
     const reply = await new Promise<MapLookupReply | null>((resolve) => {
       const lookup = new Lookup(firstGrain, count, () => !this.#ended, resolve);
       this.#target.attached.linkOf(firstGrain).lookup(lookup);
     });
+    const isStored = (grain: number) => reply?.grains.has(grain) === true;
     let first = firstGrain;
     let end = firstGrain + count;
-    while (first < end && reply?.grains.has(first)) first += 1;
-    while (first < end && reply?.grains.has(end - 1)) end -= 1;
-    return first === end ? null : { firstGrain: first, count: end - first };
+    while (first < end && isStored(first)) first += 1;
+    while (first < end && isStored(end - 1)) end -= 1;
+    return first === end ? null : { firstGrain: first, count: end - first, isStored };
   }
 
   /** Reads grains from the backup, or returns an error message. */
-  async #read({ firstGrain, count }: Run): Promise<(Buffer | null)[] | string> {
+  async #read({ firstGrain, count }: Run): Promise<BackupGrain[] | string> {
     this.#backup ??= this.#deps.backups.open(this.#attached.record);
     const opened = this.#backup;
     try {
       const read = opened.then((backup) => backup.read(firstGrain, count));
       const grains = await this.#inTime(read);
-      const isWhole = grains.every((grain) => grain === null || grain.length === grainBytes);
+      const isWhole = grains.every(
+        (grain) => !Buffer.isBuffer(grain) || grain.length === grainBytes,
+      );
       if (isWhole && grains.length === count) return grains;
       return "what came from the repository has the wrong length";
     } catch (error) {
@@ -321,6 +391,7 @@ export class VolumeRestore implements Restoring {
     this.#noteTimer = this.#clock.after(noteEveryMs, () => {
       this.#note();
       this.#noteLater();
+      this.#retryDamaged();
       this.#startFetches();
     });
   }
@@ -330,20 +401,39 @@ export class VolumeRestore implements Restoring {
     const { record, epoch } = this.#attached;
     const { restore, uuid } = record;
     if (restore === undefined) return;
-    const doneBytes = Math.min(this.#here.upTo * grainBytes, restore.sizeBytes);
-    const fault = this.#awaitsConversion()
-      ? conversionWaitText
-      : this.#fault.slice(0, restoreFaultMax);
-    if (doneBytes === restore.doneBytes && fault === restore.fault) return;
-    this.#deps.submit({ type: "noteRestore", uuid, epoch, doneBytes, fault });
+    const passedBytes = Math.min(this.#here.upTo * grainBytes, restore.sizeBytes);
+    const { ranges } = this.#damaged;
+    const damage = ranges.length === 0 ? undefined : { ranges, passedBytes };
+    const doneBytes = Math.min(passedBytes, ranges[0]?.[0] ?? passedBytes);
+    // A paused restore retries only what hosts wait for, so any other error is out of date.
+    const isIdle = this.#awaitsConversion() && this.#waiters.size === 0;
+    const fault = isIdle ? "" : this.#fault.slice(0, restoreFaultMax);
+    const noted = [restore.doneBytes, restore.fault, restore.damage];
+    if (isDeepStrictEqual([doneBytes, fault, damage], noted)) return;
+    this.#deps.submit({
+      type: "noteRestore",
+      uuid,
+      epoch,
+      doneBytes,
+      fault,
+      ...(damage && { damage }),
+    });
   }
 }
 
+/** Data arrive as copies. If those filled the bricks, hosts and the conversion would stop. */
+export function awaitsConversion(state: ClusterState, volume: VolumeRecord): boolean {
+  if (!changesForm(volume)) return false;
+  const bricks = Object.values(state.bricks).filter(isLasting);
+  const open = bricks.filter(({ number }) => mayGrowOn(state, number));
+  return open.length < Math.min(bricks.length, widthOf(volume));
+}
+
 /** Groups consecutive non-zero grains into runs, each with its starting index. */
-function dataRuns(grains: readonly (Buffer | null)[]): { at: number; data: Buffer[] }[] {
+function dataRuns(grains: readonly BackupGrain[]): { at: number; data: Buffer[] }[] {
   const runs: { at: number; data: Buffer[] }[] = [];
   for (const [at, bytes] of grains.entries()) {
-    if (bytes === null) continue;
+    if (!Buffer.isBuffer(bytes)) continue;
     const last = runs.at(-1);
     if (last !== undefined && last.at + last.data.length === at) last.data.push(bytes);
     else runs.push({ at, data: [bytes] });

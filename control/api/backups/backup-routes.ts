@@ -20,7 +20,7 @@ import {
   storeCheck,
 } from "../resources/backup-resources.ts";
 import { job, volume } from "../resources/cluster-resources.ts";
-import { about, listOf } from "../resources/fields.ts";
+import { about, knownTime, listOf } from "../resources/fields.ts";
 import { selectorField, selectorIn } from "../snapshots/selectors.ts";
 import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
@@ -153,7 +153,10 @@ export const repositoryRoutes = {
       return startJob(admin, { id, kind: "verify", what }, async () => {
         const { readBytes, damaged } = await work(admin, found, { name: "verify", share });
         const damagedCount = damaged.length;
-        const shown = damaged.slice(0, damagedShownMax).map((backup) => backupView(name, backup));
+        const shown = damaged.slice(0, damagedShownMax).map(({ goneAfterMs, ...backup }) => ({
+          ...backupView(name, backup),
+          ...(goneAfterMs !== undefined && { gone: { after: knownTime(goneAfterMs) } }),
+        }));
         return { readBytes, damagedCount, damaged: shown };
       });
     },
@@ -239,6 +242,19 @@ export const backupRoutes = {
     }),
     reply: volume,
     act: restoreBackup,
+  }),
+  "POST /v1/backups/accept-loss": route({
+    summary: "Let a restore end without the damaged parts of its backup; reads of them then fail",
+    role: "operator",
+    commands: ["backup accept-loss"],
+    input: z.object({ volume: about(volumeName, "nothing changes if its restore has ended") }),
+    reply: volume,
+    act: async (admin, input) => {
+      await admin.fresh();
+      const { uuid, name } = admin.volume(input.volume);
+      await admin.submit({ type: "acceptRestoreLoss", uuid });
+      return admin.showVolume(name);
+    },
   }),
   "POST /v1/backups/{backup}/lock": route({
     summary: "Protect a backup from deletion until a given time; a lock is never shortened",

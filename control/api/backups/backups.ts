@@ -218,8 +218,9 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
     throw new Refusal("invalid", message);
   }
   const { labels = inheritedLabels(chosen.labels) } = request;
+  const estimate = await addedBytes(admin, repository, chosen, encrypt);
   // Nobody knows beforehand what compression saves.
-  const dataBytes = form.compress ? 0 : await addedBytes(admin, repository, chosen, encrypt);
+  const dataBytes = form.compress ? 0 : estimate;
   if (!request.force) {
     await checkFit(admin, `restore volume ${name}`, (facts) => [
       restoreNeed(facts, form, dataBytes),
@@ -258,7 +259,7 @@ function formOf(
   return { copies, ...(dataFragments > 1 && { dataFragments }), ...(compress && { compress }) };
 }
 
-/** A low estimate of the bytes that a restore adds to the cluster, in one copy. */
+/** A low estimate of the bytes that a restore adds, in one copy. Refuses an unreadable backup. */
 async function addedBytes(
   admin: Admin,
   repository: RepositoryRecord,
@@ -267,8 +268,12 @@ async function addedBytes(
 ): Promise<number> {
   const { backup } = found;
   const measured = await admin.node.backups.work.ask(repository, { name: "measure", backup });
-  // A damaged block in the sample must not keep the others from being restored.
+  // The restore waits for a store that fails now.
   if (!measured.ok) return 0;
+  if (measured.value === null) {
+    const why = "the top of its hash tree is damaged or gone, so none of it can be read";
+    throw new Refusal("conflict", `cannot restore backup ${backup}: ${why}; choose another`);
+  }
   // Unencrypted data may share all their chunks with the original.
   const original = originalOf(admin.state, found);
   if (isEncrypted || !original || original.keyDomain !== undefined) return measured.value;

@@ -49,6 +49,12 @@ export const backup = z
     takenAt: about(time, "when its snapshot was taken"),
     clusterId: about(z.string(), "the cluster that it came from"),
     lockedUntil: about(time.optional(), "it cannot be deleted before this time"),
+    gone: about(
+      z
+        .object({ after: about(time.optional(), "the newest that is left; absent if none is") })
+        .optional(),
+      "from verify: it has vanished, with all backups of its volume after this time",
+    ),
   })
   .meta({ id: "Backup" });
 export type Backup = z.infer<typeof backup>;

@@ -81,6 +81,15 @@ export const job = z
     volume: about(z.string().optional(), "the volume that it concerns"),
     startedAt: time.optional(),
     ...progressFields,
+    damage: about(
+      z
+        .object({
+          ranges: z.array(z.object({ offsetBytes: bytes, lengthBytes: bytes })),
+          restRestored: about(z.boolean(), "everything else has been restored"),
+        })
+        .optional(),
+      "where the backup of a restore is damaged, until that loss is accepted",
+    ),
     result: about(jobResult.optional(), "present once it is done"),
     error: about(refusal.optional(), "why it failed"),
   })

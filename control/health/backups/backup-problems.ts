@@ -10,6 +10,7 @@ import {
 } from "../../state/schedules/coverage.ts";
 import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
+import { rangesText } from "../volumes/loss-problems.ts";
 import {
   type OldBackup,
   obstacleOf,
@@ -29,6 +30,7 @@ export function backupProblems(facts: HealthInput): Finding[] {
     ...storeTroubles(facts),
     ...stuckRuns(facts),
     ...stuckRestores(facts),
+    ...damagedRestores(facts),
     ...givenUp(facts),
     ...skippedVolumes(facts),
     ...old,
@@ -96,9 +98,22 @@ function stuckRestores({ state }: HealthInput): Finding[] {
       what: `the restore of volume ${name} is stuck: ${restore.fault}`,
       sinceMs: 0,
       doing: "it is retried automatically; hosts wait when they read data that are not there yet",
-      advice:
-        "fix the error; if the backup is damaged, restore another one, or get what is left of it with `endisk backup restore --to FILE`",
+      advice: `fix the error; \`endisk repository test ${repository?.name}\` shows whether the store can be reached`,
       because: causesOf([repository?.brick ?? 0]),
+    };
+  });
+}
+
+function damagedRestores({ state }: HealthInput): Finding[] {
+  return Object.values(state.volumes).flatMap(({ name, restore }): Finding | [] => {
+    if (restore?.damage === undefined || restore.isLossAccepted) return [];
+    return {
+      code: "restore_damaged",
+      subject: `volume ${name}`,
+      what: `volume ${name} cannot be restored completely: its backup is damaged or gone within ${rangesText(restore.damage.ranges, 0)}`,
+      sinceMs: 0,
+      doing: "END restores all the rest, and retries these bytes; hosts wait when they read them",
+      advice: `put the repository's files back, or restore another backup; or \`endisk backup accept-loss ${name}\` ends the restore, and reads of the damaged bytes then fail`,
     };
   });
 }

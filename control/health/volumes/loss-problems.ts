@@ -183,7 +183,7 @@ function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, Branc
 }
 
 /** Lists ranges as "bytes 0 to 4095, 65536 to 69631". Adds "and others" if some are left out. */
-function rangesText(ranges: readonly ByteRange[], bytes: number): string {
+export function rangesText(ranges: readonly ByteRange[], bytes: number): string {
   const joined = joinedRanges(ranges);
   const named = joined.slice(0, rangesNamedMax);
   const isAll = named.length === joined.length && bytesIn(named) >= bytes;

@@ -1,8 +1,9 @@
 import { z } from "zod";
 import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
-import { restoreFaultMax } from "../../../brick/cluster/records/restore.ts";
+import { damagedRangesMax, restoreFaultMax } from "../../../brick/cluster/records/restore.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { type CommandIn, counter, id128, plainCommand } from "../command-row.ts";
+import { withLossCheckDue } from "../shards/loss-commands.ts";
 import { withVolume } from "../volumes/volume-commands.ts";
 
 /** The progress of restoring a backup into a volume. See brick/cluster/records/restore.ts. */
@@ -14,7 +15,19 @@ export const restoreCommands = {
     epoch: counter,
     doneBytes: counter,
     fault: z.string().max(restoreFaultMax),
+    damage: z
+      .object({
+        ranges: z
+          .array(z.tuple([counter, counter]).readonly())
+          .min(1)
+          .max(damagedRangesMax)
+          .readonly(),
+        passedBytes: counter,
+      })
+      .optional(),
   }),
+  /** Lets a restore end without the damaged parts of its backup, which then read as lost. */
+  acceptRestoreLoss: plainCommand(acceptRestoreLoss, { uuid: id128 }),
 };
 type CommandOf<Type> = CommandIn<typeof restoreCommands, Type>;
 
@@ -25,7 +38,7 @@ type CommandOf<Type> = CommandIn<typeof restoreCommands, Type>;
  * one's last data arrived there, and would then read that grain as zeros for good.
  */
 function noteRestore(state: ClusterState, command: CommandOf<"noteRestore">): Applied {
-  const { uuid, epoch, doneBytes, fault } = command;
+  const { uuid, epoch, doneBytes, fault, damage } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume?.restore === undefined) {
     return refuse(state, "unknown", `volume ${uuid} is not being restored from a backup`);
@@ -40,8 +53,27 @@ function noteRestore(state: ClusterState, command: CommandOf<"noteRestore">): Ap
     const message = `${doneBytes} bytes of volume ${volume.name} cannot be restored: ${restore.doneBytes} are, of ${restore.sizeBytes}`;
     return refuse(state, "bad_value", message);
   }
-  if (doneBytes === restore.sizeBytes) return done(withVolume(state, restored));
-  return done(withVolume(state, { ...volume, restore: { ...restore, doneBytes, fault } }));
+  if (doneBytes === restore.sizeBytes) {
+    const after = withVolume(state, restored);
+    return done(restore.isLossAccepted ? withLossCheckDue(after) : after);
+  }
+  const { damage: _earlier, ...rest } = restore;
+  const noted = { ...rest, doneBytes, fault, ...(damage && { damage }) };
+  return done(withVolume(state, { ...volume, restore: noted }));
+}
+
+function acceptRestoreLoss(state: ClusterState, { uuid }: CommandOf<"acceptRestoreLoss">): Applied {
+  const volume = volumeByUuid(state, uuid);
+  if (volume === undefined) return refuse(state, "unknown", `there is no volume ${uuid}`);
+  const { name, restore } = volume;
+  if (restore === undefined || restore.isLossAccepted) {
+    return refuse(state, "no_change", `volume ${name} does not wait for a damaged backup`);
+  }
+  if (restore.damage === undefined) {
+    const message = `the restore of volume ${name} has found no damage in its backup; \`endisk status\` shows what it waits for`;
+    return refuse(state, "not_now", message);
+  }
+  return done(withVolume(state, { ...volume, restore: { ...restore, isLossAccepted: true } }));
 }
 
 /** Returns why the volume cannot be cloned yet, or null if it can. */

@@ -240,8 +240,16 @@ const examples: Examples = {
       restore: { repository, digest, backup: "backup" },
     },
   ],
+  acceptRestoreLoss: [{ type: "acceptRestoreLoss", uuid: restoring.uuid }],
   noteRestore: [
-    { type: "noteRestore", uuid: restoring.uuid, epoch: 0, doneBytes: 2 ** 20, fault: "away" },
+    {
+      type: "noteRestore",
+      uuid: restoring.uuid,
+      epoch: 0,
+      doneBytes: 2 ** 20,
+      fault: "away",
+      damage: { ranges: [[2 ** 20, 2 ** 21]], passedBytes: 2 ** 22 },
+    },
     { type: "noteRestore", uuid: restoring.uuid, epoch: 0, doneBytes: 2 ** 30, fault: "" },
   ],
   reserveKeyDomain: [

@@ -7,6 +7,7 @@ import {
 import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { awaitsConversion } from "../../../brick/volume/restore/volume-restore.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { isRelease } from "../../tiers/run-size.ts";
@@ -171,11 +172,17 @@ test("a restore that fits only coded waits for its conversion, and fills no bric
   // The grains lie apart, so that the fetches in flight are small for these bricks.
   const from = addBackup(large, randomGrains(dataBytes), 16 * dataBytes, 16);
   await cluster.api(restore, { ...from, as: "coded", code: "2+1" });
-  const untilRestore = (pattern: RegExp) =>
+  const neverFullUntil = (holds: () => boolean) =>
     cluster.poll(() => {
       assert.ok(bricks().every(({ full }) => !full));
-      return pattern.test(cluster.state.volumes.coded!.restore?.fault ?? "complete");
+      return holds();
     }, 600_000);
-  await untilRestore(/waits until its data are coded/);
-  if (isRelease) await untilRestore(/^complete$/);
+  const coded = () => cluster.state.volumes.coded!;
+  await neverFullUntil(() => awaitsConversion(cluster.state, coded()));
+  const earlier = coded().restore;
+  await neverFullUntil(() => coded().restore !== earlier);
+  const { jobs, health } = await cluster.api("GET /v1/status");
+  assert.match(JSON.stringify(jobs), /waits until its data are coded/);
+  assert.doesNotMatch(JSON.stringify(health), /restore_stuck/);
+  if (isRelease) await neverFullUntil(() => coded().restore === undefined);
 });

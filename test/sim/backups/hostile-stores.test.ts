@@ -10,6 +10,8 @@ import { LocalWorker } from "../../../brick/backup/worker/local-worker.ts";
 import type { Clock } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { pendingRestore } from "../../../tools/endisk/commands/wait-for-job.ts";
+import { KnownDisk } from "../engine/known-disk.ts";
 import { seedDefault } from "../engine/sim-bricks.ts";
 import { SimMachineClock } from "../platform/sim-clock.ts";
 import { SimCluster, someSeeds, volumeName } from "../sim-cluster.ts";
@@ -134,6 +136,10 @@ async function restoreAll({
       const read = worker.open(access, backup).then((opened) => opened.read(0, grainCount));
       const grains = await read.catch(refused);
       if (grains === undefined) continue;
+      if (!grains.every((grain) => grain !== "damaged")) {
+        counts.failed += 1;
+        continue;
+      }
       const expected = site.contents.get(digest);
       assert.ok(expected !== undefined || digest === "", `backup ${backup} was never made`);
       const known = expected === undefined ? [...site.contents.values()] : [expected];
@@ -316,10 +322,16 @@ test("a backup that its store has dropped is reported, and is no longer the last
   await write(site);
   await backUp(site);
   const [first, names] = [await status(), new Set(objects.keys())];
-  await write(site);
-  await backUp(site);
+  for (let count = 0; count < 2; count += 1) {
+    await site.cluster.run(2 * second);
+    await write(site);
+    await backUp(site);
+  }
   for (const name of objects.keys()) if (!names.has(name)) objects.delete(name);
-  await upkeep(site, "verify");
+  const verified = await upkeep(site, "verify");
+  assert.deepEqual(verified.ok && verified.value.damaged![0]!.gone, {
+    after: first[0]!.lastGoodAt,
+  });
   assert.match(await problemsOf(site), /1 backup in repository r0 .* gone/);
   assert.deepEqual(await status(), first);
 });
@@ -384,4 +396,72 @@ test("a repository is created only in an empty place, and a refusal leaves nothi
   assert.deepEqual([used!.received.length, foreign!.received.length], before);
   assert.equal(used!.removed.size + foreign!.removed.size, 0);
   assert.equal((await site.cluster.api("GET /v1/repositories")).items.length, 1);
+});
+
+test("a restore names a missing pack's bytes, and only an accepted loss makes them errors", async () => {
+  const site = await begin(["/srv/0"]);
+  const { cluster } = site;
+  const { objects } = site.stores[0]!;
+  /** Takes objects out of the store, and returns a function that puts them back. */
+  const hide = (isMeant: (name: string) => boolean) => {
+    const hidden = [...objects].filter(([name]) => isMeant(name));
+    for (const [name] of hidden) objects.delete(name);
+    return () => hidden.map(([name, object]) => objects.set(name, object));
+  };
+  await write(site);
+  await backUp(site);
+  const older = new Set(objects.keys());
+  await cluster.disk.write(grainBytes, Buffer.alloc(grainBytes, 7));
+  await backUp(site);
+  const from = { repository: "r0", backup: cluster.state.backedUp[0]!.digest, as: "old" };
+  const restore = ["POST /v1/backups/{backup}/restore", from] as const;
+  const returnPages = hide((name) => name.startsWith("pages/"));
+  assert.match(await cluster.refusal(...restore), /none of it can be read/);
+  returnPages();
+  hide((name) => name.startsWith("blocks/") && !older.has(name));
+  await cluster.api(...restore);
+  const seen = { isDamaged: false };
+  const waitAsCommand = () =>
+    cluster.poll(async () => {
+      const { jobs, health } = await cluster.api("GET /v1/status");
+      return pendingRestore("old", jobs, health.problems, seen) === null;
+    });
+  await assert.rejects(waitAsCommand(), /within bytes 65536 to 131071; .*accept-loss old/);
+  const old = new KnownDisk(cluster, "old");
+  await old.open(1);
+  const readFault = async () => {
+    const read = await cluster.world.complete(cluster.volumeAt(1, "old")!.read(grainBytes, 512));
+    return read.ok ? "none" : read.fault.code;
+  };
+  assert.equal(await readFault(), "unavailable");
+  const mount = hide(() => true);
+  await cluster.api("POST /v1/backups/accept-loss", { volume: "old" });
+  assert.equal(await readFault(), "unavailable");
+  assert.match(await problemsOf(site), /restore_stuck: .*there is no repository/);
+  mount();
+  await assert.rejects(waitAsCommand(), /old has lost .* at bytes 65536 to 131071;/);
+  assert.equal(await readFault(), "lost");
+  await old.write(grainBytes, Buffer.alloc(grainBytes, 7));
+  for (const [grain, bytes] of cluster.disk.grains) {
+    assert.ok(bytes.equals(await old.read(grain * grainBytes, grainBytes)));
+  }
+  await cluster.poll(async () => !/data_lost/.test(await problemsOf(site)));
+});
+
+test("a restore from a damaged repository completes when that moves to a sound copy", async () => {
+  const site = await begin(["/srv/0"]);
+  const { cluster, stores } = site;
+  await write(site);
+  await backUp(site);
+  for (const [name, object] of stores[0]!.objects) {
+    stores[1]!.objects.set(name, object);
+    if (name.startsWith("blocks/")) stores[0]!.objects.delete(name);
+  }
+  const backup = cluster.state.backedUp[0]!.digest;
+  await cluster.api("POST /v1/backups/{backup}/restore", { repository: "r0", backup, as: "old" });
+  await cluster.until(() => cluster.state.volumes.old!.restore!.damage !== undefined);
+  const key = cluster.node(1).backups.keys.accessTo(cluster.state.repositories.r0!)!.identity;
+  await cluster.api("POST /v1/repositories", { name: "r0", address: "/srv/1", key });
+  await new KnownDisk(cluster, "old").read(0, grainCount * grainBytes);
+  await cluster.until(() => cluster.state.volumes.old!.restore === undefined);
 });

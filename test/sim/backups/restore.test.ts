@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { flattenFromCount } from "../../../brick/cluster/flattening.ts";
+import { damagedRangesMax } from "../../../brick/cluster/records/restore.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB, TiB } from "../../../brick/sizes.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
@@ -310,3 +311,43 @@ async function failSomething(scene: Scene, prng: Prng): Promise<void> {
   await pause(scene, 4000 * prng.unit());
   cluster.start(brick);
 }
+
+test("scattered damage outlasts a power cut, and costs only the grains that stay damaged", async () => {
+  const { cluster, backup, disk } = await beginRestore({ isAway: true });
+  const accept = ["POST /v1/backups/accept-loss", { volume: name }] as const;
+  assert.match(await cluster.refusal(...accept), /has found no damage/);
+  for (const grain of backup.grains.keys()) if (grain > 910) backup.grains.delete(grain);
+  backup.grains.set(1, Buffer.alloc(grainBytes, 1));
+  // There are too many ranges, so the closest ones are joined, across grain 1.
+  for (let at = 0; at < damagedRangesMax; at += 1) backup.damaged.add(2 + 3 * at);
+  backup.damaged.add(0).add(900).add(906);
+  backup.isAway = false;
+  await cluster.until(() => disk.record.restore!.damage?.passedBytes === volumeBytes);
+  assert.deepEqual(disk.record.restore!.damage!.ranges[0], [0, 3 * grainBytes]);
+  cluster.crash(...cluster.bricks);
+  for (const brick of cluster.bricks) cluster.start(brick);
+  await cluster.run(10_000);
+  await disk.open(2);
+  const read = (grain: number) => tryRead(cluster, grain * grainBytes, grainBytes);
+  assert.equal(await read(900), "unavailable");
+  backup.damaged.delete(900);
+  expectSame(await read(900), backup.grains.get(900)!);
+  backup.damaged.add(1).delete(906);
+  await cluster.api(...accept);
+  await untilRestored(cluster);
+  for (const grain of [1, 901, 906]) expectSame(await read(grain), backup.grains.get(grain)!);
+  assert.deepEqual([await read(0), await read(2)], ["lost", "lost"]);
+});
+
+test("a restore completes unasked once the damaged part of its backup is back", async () => {
+  const { cluster, backup, disk } = await beginRestore({ isAway: true }, { shardCount: 1 });
+  for (const grain of backup.grains.keys()) if (grain > 900) backup.grains.delete(grain);
+  backup.damaged.add(900);
+  backup.isAway = false;
+  await cluster.until(() => disk.record.restore!.damage !== undefined);
+  await cluster.until(() => backup.timesAsked(900) === 2);
+  await cluster.run(1000);
+  backup.damaged.clear();
+  await untilRestored(cluster);
+  expectSame(await tryRead(cluster, 900 * grainBytes, grainBytes), backup.grains.get(900)!);
+});

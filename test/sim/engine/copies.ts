@@ -3,7 +3,7 @@ import { mayPinCatchUp, pinsOfShard } from "../../../brick/cluster/placement/pin
 import { pinsOfRecord, redundancyOf } from "../../../brick/cluster/placement/redundancy.ts";
 import { chunksOf } from "../../../brick/map/messages/entry.ts";
 import { isComplete } from "../../../brick/map/replica/replica.ts";
-import { hasChunk } from "../../../brick/map/table/grain.ts";
+import { hasChunk, hasStoredChunk } from "../../../brick/map/table/grain.ts";
 import { partsOf } from "../../../brick/map/table/stored-parts.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
@@ -50,7 +50,7 @@ function firstShort(cluster: SimCluster): string | null {
       cluster.bricks.length,
     );
     const apart = Math.min(wanted, machines.open(state));
-    for (const extent of value.extents.filter(hasChunk)) {
+    for (const extent of value.extents.filter(hasStoredChunk)) {
       const { key, holders, dataFragments } = extent;
       const good = partsOf(extent).flatMap((part) =>
         part.holders.filter((brick) => nodes.get(brick)?.store.chunks.has(part.key)),

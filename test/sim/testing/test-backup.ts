@@ -17,6 +17,7 @@ export class TestBackup {
   readonly sizeBytes: number;
   /** The grains that have data, in order. */
   readonly grains = new Map<number, Buffer>();
+  readonly damaged = new Set<number>();
   isAway = false;
   /** The latency per grain, on top of 100 ms per request. */
   grainMs = 1;
@@ -41,7 +42,11 @@ export class TestBackup {
     const read = async (firstGrain: number, count: number) => {
       this.requests.push({ firstGrain, count });
       await answer(100 + count * this.grainMs);
-      return Array.from({ length: count }, (_, at) => this.grains.get(firstGrain + at) ?? null);
+      return Array.from({ length: count }, (_, at) =>
+        this.damaged.has(firstGrain + at)
+          ? ("damaged" as const)
+          : (this.grains.get(firstGrain + at) ?? null),
+      );
     };
     const nextData = async (grain: number) => {
       await answer(100);

@@ -21,6 +21,8 @@ const schedule = {
   keep: { daily: 7 },
 };
 
+const moved = { ...repository, address: "/mnt/new", key: memoryIdentity };
+
 /** Each step of a backup that is to be cancelled takes this long. */
 const slowStepMs = 500;
 
@@ -50,6 +52,30 @@ export function backupVerbs(): readonly Verb[] {
         return repositories.backups.has(known.address) ? "whole" : { half: "its store is empty" };
       },
       refusedWhenDone: "exists",
+    },
+    {
+      name: "repository create, at a new address",
+      prepare: async (scene) => {
+        await withRepository(scene);
+        await scene.order((api) => api("POST /v1/backup-schedules", schedule));
+        await scene.cluster.until(() => scene.state.backedUp.length === 1);
+        repositories.backups.set(moved.address, [...repositories.backups.get(repository.address)!]);
+        repositories.identities.set(moved.address, memoryIdentity);
+      },
+      ask: (_scene, api) => api("POST /v1/repositories", moved),
+      effect: ({ state, cluster }) => {
+        const known = state.repositories[name]!;
+        for (const [brick, { backups }] of cluster.nodes) {
+          const access = backups.keys.accessTo(known);
+          if (access === null || repositories.of(access).length !== 1) {
+            return { half: `brick ${brick} does not find the backup at ${known.address}` };
+          }
+        }
+        const kept = [state.backupSchedules, state.backedUp, state.snapshots];
+        if (kept.some(({ length }) => length !== 1))
+          return { half: "its schedule or base is gone" };
+        return known.address === moved.address ? "whole" : "absent";
+      },
     },
     change("repository forget", {
       prepare: withRepository,

@@ -149,6 +149,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/backup-status/missing": none,
   "GET /v1/backups": async (has) => ({ repository: await has.repository() }),
   "POST /v1/backups": newBackup,
+  "POST /v1/backups/accept-loss": async (has) => ({ volume: await has.volume() }),
   "POST /v1/backups/cancel": newBackup,
   "POST /v1/backups/{backup}/restore": async (has) => ({
     ...(await has.backup()),

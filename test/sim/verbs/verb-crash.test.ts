@@ -55,6 +55,8 @@ const delicate = [
   "brick --join --spare",
   "secret rotate",
   "backup create, with a volume that is skipped",
+  "backup accept-loss",
+  "repository create, at a new address",
 ];
 /** All other commands. */
 const others = verbNames.filter((name) => !changes.includes(name) && !delicate.includes(name));
@@ -117,6 +119,14 @@ test("a rotation of the secret finishes after a power cut", async () => {
 
 test("a backup skips one volume and completes the other, despite a power cut", async () => {
   await cut("backup create, with a volume that is skipped", some(6));
+});
+
+test("a restore whose loss was accepted ends and reports it, despite a power cut", async () => {
+  await cut("backup accept-loss", some(6));
+});
+
+test("after a power cut, a moved repository works at its old or its new address", async () => {
+  await cut("repository create, at a new address", some(6));
 });
 
 test("all remaining commands complete or have no effect after a power cut", async () => {

@@ -12,7 +12,7 @@ import { accountVerbs } from "./account-verbs.ts";
 import { backupVerbs } from "./backup-verbs.ts";
 import { projectVerbs } from "./project-verbs.ts";
 import { receiverVerbs } from "./receiver-verbs.ts";
-import { restoreVerb } from "./restore-verb.ts";
+import { acceptLossVerb, restoreVerb } from "./restore-verb.ts";
 import { rotationVerb } from "./rotation-verb.ts";
 import { snapshotVerbs } from "./snapshot-verbs.ts";
 import {
@@ -534,7 +534,7 @@ function upgrade(): Verb {
 
 /** Builds the list anew for each run, because some commands keep state. */
 function verbs(): readonly Verb[] {
-  const backups = [...backupVerbs(), restoreVerb()];
+  const backups = [...backupVerbs(), restoreVerb(), acceptLossVerb()];
   const ofCluster = [...bricks, rotationVerb, upgrade()];
   const ofAccess = [...access, ...accountVerbs, ...projectVerbs, ...receiverVerbs, joinToken()];
   return [...ofAccess, ...volumes, ...snapshotVerbs, ...backups, ...ofCluster];

@@ -4,6 +4,7 @@ import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import { clientId } from "../../../control/state/values.ts";
 import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
+import { timeText } from "../command-line/health-text.ts";
 import { parseOption } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import {
@@ -81,5 +82,9 @@ function resultText(result: NonNullable<Job["result"]>): string {
   const read = `${sizeText(readBytes)} read`;
   if (damagedCount === 0) return `${read}, and nothing is damaged`;
   const more = damagedCount > damaged.length ? `\nand ${damagedCount - damaged.length} more` : "";
-  return `${read}\n\nThese backups are DAMAGED:\n\n${backupsText(damaged)}${more}`;
+  const spans = damaged.map(({ volume, gone }) => {
+    const since = gone?.after === undefined ? "" : ` after that of ${timeText(gone.after)}`;
+    return gone ? `\nALL backups of ${volume}${since} are gone; only the newest is listed.` : "";
+  });
+  return `${read}\n\nThese backups are DAMAGED:\n\n${backupsText(damaged)}${more}${spans.join("")}`;
 }

@@ -3,6 +3,7 @@ import { percentDone, progressText } from "../../../brick/metrics/progress.ts";
 import type {
   Brick,
   Job,
+  Problem,
   Status,
   Volume,
 } from "../../../control/api/resources/cluster-resources.ts";
@@ -53,23 +54,50 @@ export function waitForPin(options: AdminOptions, volume: Volume): Promise<Volum
   });
 }
 
-/** Waits until a restored volume has all the data of its backup. */
-export function waitForRestore(options: AdminOptions, volume: Volume): Promise<Volume> {
-  return waitForVolume(options, volume, ({ name }, jobs) => {
-    const job = jobs.find(({ kind, volume }) => kind === "restore" && volume === name);
-    return job === undefined ? null : { job };
-  });
+/** Waits until a restored volume has all the data of its backup. Rejects like `pendingRestore`. */
+export function waitForRestore(
+  options: AdminOptions,
+  volume: Volume,
+  isDamaged = false,
+): Promise<Volume> {
+  const seen = { isDamaged };
+  return waitForVolume(options, volume, ({ name }, jobs, problems) =>
+    pendingRestore(name, jobs, problems, seen),
+  );
+}
+
+/** Null once the volume is whole. Throws a CommandError with the ranges that it will not get. */
+export function pendingRestore(
+  name: string,
+  jobs: Job[],
+  problems: Problem[],
+  seen: { isDamaged: boolean },
+) {
+  const job = jobs.find(({ kind, volume }) => kind === "restore" && volume === name);
+  seen.isDamaged ||= job?.damage !== undefined;
+  if (job !== undefined && !job.damage?.restRestored) return { job };
+  // A loss check follows an accepted loss, and finds the ranges.
+  const all = problems.flatMap((problem) => [problem, ...problem.effects]);
+  const isChecking = all.some(({ code }) => code === "data_in_doubt");
+  if (job === undefined && seen.isDamaged && isChecking) return { job };
+  const wanted = job === undefined ? "data_lost" : "restore_damaged";
+  const lack = problems.find(
+    ({ code, subject }) => code === wanted && subject === `volume ${name}`,
+  );
+  if (lack === undefined) return job === undefined ? null : { job };
+  showProgress(null);
+  throw new CommandError(exitCode.unhealthy, `${lack.what}; ${lack.advice}`);
 }
 
 /** Polls the volume until `pending` returns null. Rejects if it is deleted first. */
 function waitForVolume(
   options: AdminOptions,
   volume: Volume,
-  pending: (volume: Volume, jobs: Job[]) => { job: Shown | undefined } | null,
+  pending: (volume: Volume, jobs: Job[], problems: Problem[]) => { job: Shown | undefined } | null,
 ): Promise<Volume> {
-  return pollUntil(options, ({ jobs, volumes }) => {
+  return pollUntil(options, ({ jobs, volumes, health }) => {
     const now = volumes.find(({ uuid }) => uuid === volume.uuid);
-    if (now !== undefined) return pending(now, jobs) ?? { ended: now };
+    if (now !== undefined) return pending(now, jobs, health.problems) ?? { ended: now };
     throw new CommandError(exitCode.notFound, `volume ${volume.name} was deleted meanwhile`);
   });
 }

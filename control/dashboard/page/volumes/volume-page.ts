@@ -24,6 +24,7 @@ import { ProtectVolume } from "./protect-volume.ts";
 import { protectionOf } from "./protection.ts";
 import { RenameVolume } from "./rename-volume.ts";
 import { ResizeVolume } from "./resize-volume.ts";
+import { RestoreDamage } from "./restore-damage.ts";
 import { useVolume } from "./use-volume.ts";
 import { VolumeHosts } from "./volume-hosts.ts";
 
@@ -40,6 +41,7 @@ export function VolumePage({ name }: { name: string }) {
       ${found.instead}</div>`;
   }
   const { volume } = found;
+  const restore = live.overview.jobs.find((job) => job.kind === "restore" && job.volume === name);
   const close = () => ask(null);
   const items = [
     { text: "Rename", act: () => ask("rename") },
@@ -63,7 +65,8 @@ export function VolumePage({ name }: { name: string }) {
         ${mayChange && html`<${Menu} label=${`More for ${name}`} items=${items} />`}
       </div>
     </header>
-    ${restoring(live.overview.jobs.find((job) => job.kind === "restore" && job.volume === name))}
+    ${restoring(restore)}
+    ${restore?.damage && html`<${RestoreDamage} volume=${name} damage=${restore.damage} />`}
     <${VolumeTraffic} volume=${volume} />
     <${VolumePast} volume=${volume}>
       ${about(volume, live.overview.failuresMax)}

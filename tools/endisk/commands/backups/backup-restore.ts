@@ -78,6 +78,22 @@ export function addBackupRestore(backup: Command): void {
       if (options.to === undefined) await restoreVolume(backup, options);
       else await restoreFile(backup, options.to, options);
     });
+
+  withClusterOptions(
+    backup
+      .command("accept-loss <VOLUME>")
+      .description("End a volume's restore without the damaged parts of its backup"),
+  )
+    .addHelpText(
+      "after",
+      "\nReads of those parts then fail until they are overwritten. This cannot be undone.",
+    )
+    .action(async (given: string, options: AdminOptions) => {
+      const volume = parseOption("VOLUME", given, volumeName);
+      const accepted = await ask(options, "POST /v1/backups/accept-loss", { volume });
+      const value = await waitForRestore(options, accepted, true);
+      print(options, value, () => `volume ${value.name} waits for no backup, and lacks no data`);
+    });
 }
 
 async function restoreVolume(backup: string, options: RestoreOptions): Promise<void> {
