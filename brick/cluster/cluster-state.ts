@@ -365,7 +365,8 @@ export interface SnapshotRecord {
   /** The cluster time until which the snapshot cannot be deleted, or 0 if it is not locked. */
   readonly lockedUntilMs: number;
   readonly labels?: Labels;
-  /** The volumes by uuid. */
+  /** The uuids of the volumes that left their mirror then, as its primary had lost their maps. */
+  readonly lostAtPrimary?: readonly string[];
   readonly volumes: { readonly [uuid: string]: SnapshotVolume };
 }
 

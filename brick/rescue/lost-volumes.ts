@@ -1,6 +1,6 @@
 import { runOf, type VolumeRecord } from "../cluster/cluster-state.ts";
 import { newWwn } from "../cluster/wwn.ts";
-import { hasChunk } from "../map/table/grain.ts";
+import { hasChunk, hasStoredChunk } from "../map/table/grain.ts";
 import { grainBytes } from "../sizes.ts";
 import type { MergedShard } from "./merged-shard.ts";
 
@@ -35,13 +35,14 @@ export function findLostVolumes(
   const branches = new Map<number, FoundBranch>();
   for (const [shard, merged] of shards) {
     for (const { branch, grain, extents } of merged.recordsFrom(firstBranch)) {
-      const [extent] = extents.filter(hasChunk);
-      if (extent === undefined) continue;
+      if (!extents.some(hasChunk)) continue;
       let found = branches.get(branch);
       if (found === undefined) {
-        found = { endGrain: 0, keyDomain: extent.keyDomain, shardByRun: new Map() };
+        found = { endGrain: 0, keyDomain: undefined, shardByRun: new Map() };
         branches.set(branch, found);
       }
+      // A mark of lost data has no key domain, even in an encrypted volume.
+      found.keyDomain ??= extents.find(hasStoredChunk)?.keyDomain;
       found.endGrain = Math.max(found.endGrain, grain + 1);
       found.shardByRun.set(runOf(grain), shard);
     }

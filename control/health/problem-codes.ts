@@ -85,6 +85,7 @@ export const problemTable = {
   mirror_unprotected: ["warning", "A synchronous mirror answers hosts without its secondary."],
   mirror_behind: ["warning", "A mirror's lag is above its RPO."],
   mirror_names_differ: ["warning", "A mirrored volume has another name at the other site."],
+  mirror_last_copy: ["warning", "A copy has left its mirror, as the primary has lost the volume."],
   mirror_projects_differ: ["info", "A secondary's volume has another project at the primary."],
   data_incomplete: ["critical", "A volume is a copy that its mirror has never completed."],
   mirror_first_copy: ["info", "The secondary does not have all volumes of a mirror yet."],

@@ -113,7 +113,8 @@ export class Follower {
     if (typeof before === "string") return { redirect: before };
     await before?.drain();
     await this.#check(site, asked, 0);
-    await commit(deps, command, site);
+    const loss = before && (await this.#prepareLoss(before, asked));
+    await commit(deps, { ...command, ...(loss && { loss }) }, site);
     // A new volume may need the name that another one gives up.
     await alignVolumes(deps, site, asked);
     const added = volumes.filter((volume) => !memberVolume(deps.state(), id, volume.id));
@@ -129,6 +130,15 @@ export class Follower {
     if (typeof served === "string") return { redirect: served };
     if (served === undefined) throw new MirrorFault("the mirror was deleted meanwhile");
     return { welcome: await acceptSession(served, session, asked) };
+  }
+
+  /** Takes a snapshot if copies are about to leave because the primary has lost their maps. */
+  async #prepareLoss(served: ServedMirror, { lost = [], volumes }: Follow) {
+    const leaving = lost.filter((id) => !volumes.some((volume) => volume.id === id));
+    const copies = served.current().members.filter((it) => it.isCopied && leaving.includes(it.id));
+    if (copies.length === 0) return undefined;
+    await served.takeSnapshot();
+    return { id: this.#deps.random(16).toString("hex"), uuids: copies.map(({ uuid }) => uuid) };
   }
 
   /** The mirror if it is served here, or else the site port to call. Undefined if it is new. */

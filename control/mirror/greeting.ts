@@ -71,6 +71,8 @@ export const greeting = z.discriminatedUnion("ask", [
     /** Hosts wait for the resync. */
     isAwaited: z.boolean().optional(),
     session: sessionId,
+    /** The ids of `MirrorRecord.lostMembers`. */
+    lost: z.array(id128).max(snapshotVolumesMax).optional(),
     /** The key and the tag of the session's UDP packets, if the mode has FEC. */
     fec: z.object({ key: hex(32), tag: hex(8) }).nullable(),
   }),

@@ -153,6 +153,7 @@ export class PrimarySession {
       isServing: role === "primary",
       isAwaited: this.#isAwaited(),
       session: [epoch, served.sessionCount],
+      lost: this.#mirror.lostMembers?.map(({ id }) => id),
       fec: mirrorModes[settings.mode].hasFec ? newFec() : null,
     };
   }

@@ -165,7 +165,7 @@ export class ServedMirror {
       .find((it) => hasLostMap(state, it));
     if (dead !== undefined) {
       throw new MirrorFault(
-        `volume ${dead.name} has lost a part of its address map at the primary, so the secondary keeps the last whole state; run \`endisk mirror failover --force\` at the secondary, or let the other volumes go on with \`endisk mirror set --remove\``,
+        `volume ${dead.name} has lost a part of its address map at the primary, so the secondary keeps the last whole state; run \`endisk mirror failover --force\` at the secondary, and then \`endisk mirror demote\` at the other site`,
       );
     }
     const taken = await this.deps.volumes.snapshots.take({ id, name, kind: "mirror", uuids });

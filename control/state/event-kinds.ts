@@ -105,6 +105,7 @@ export const eventKinds = {
     "mirror_copy_removed",
     "mirror_data_marked",
     "mirror_copy_lost",
+    "mirror_volume_left",
     "mirror_deleted",
   ],
   SCSI: [

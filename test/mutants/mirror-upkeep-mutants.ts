@@ -72,7 +72,7 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
     },
     {
       name: "mirror upkeep: marks keep any number of snapshots",
-      file: "control/state/mirrors/mirror-losses.ts",
+      file: "control/state/mirrors/mirror-copies.ts",
       text: ".some(isAtLimit)",
       instead: ".some(() => false)",
       scenario: "a primary can make the secondary keep only a few snapshots",
@@ -277,6 +277,66 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
       text: "untilMs !== undefined && state.wallTimeMs < untilMs",
       instead: "state.wallTimeMs < (untilMs ?? Infinity)",
       scenario: "a site gets no volume that is not offered to it, in use, or unfit",
+    },
+  ]),
+  ...inFile("test/sim/mirrors/losses.test.ts", [
+    {
+      name: "lost maps and marks: the primary keeps a volume without a map",
+      file: "control/state/mirrors/mirror-losses.ts",
+      text: 'mirror.role !== "primary" ||',
+      instead: "true ||",
+      scenario:
+        "a strict mirror goes on without a volume whose map the primary has lost, and the secondary keeps that",
+    },
+    {
+      name: "lost maps and marks: no common state is kept",
+      file: "control/mirror/follower.ts",
+      text: "copies.length === 0",
+      instead: "true",
+      scenario:
+        "a strict mirror goes on without a volume whose map the primary has lost, and the secondary keeps that",
+    },
+    {
+      name: "lost maps and marks: a former member keeps its name",
+      file: "control/state/mirrors/mirror-losses.ts",
+      text: "[...former, ...lost]",
+      instead: "lost",
+      scenario:
+        "a strict mirror goes on without a volume whose map the primary has lost, and the secondary keeps that",
+    },
+  ]),
+  ...inFile("test/sim/mirrors/marks.test.ts", [
+    {
+      name: "lost maps and marks: the report of marks waits for every brick",
+      file: "brick/upkeep/loss/chunk-search.ts",
+      text: "missing.every(isMarkedLost)",
+      instead: "missing.length === 0",
+      scenario: "marks stay lost data, and all work ends",
+    },
+    {
+      name: "lost maps and marks: a rescue asks only the first grain for the key",
+      file: "brick/rescue/lost-volumes.ts",
+      text: "found.keyDomain ??=",
+      instead: "if (found.endGrain === 0) found.keyDomain =",
+      scenario: "a rescue reports marks, and knows an encrypted volume that begins with one",
+    },
+  ]),
+  ...inFile("brick/volume/gateway/copy.slow.test.ts", [
+    {
+      name: "lost maps and marks: a copy of lost data is busy for ever",
+      file: "brick/volume/gateway/copy-pieces.ts",
+      text: "mustCarry: isLast",
+      instead: "mustCarry: false",
+      scenario: "a copy whose source chunk is on no brick fails after a bounded number of look-ups",
+    },
+  ]),
+  ...inFile("brick/upkeep/gc/snapshot-space.test.ts", [
+    {
+      name: "lost maps and marks: marks count as the space of snapshots",
+      file: "brick/upkeep/gc/snapshot-space.ts",
+      text: "!hasStoredChunk(extent)",
+      instead: "false",
+      scenario: "a mark of lost data takes no space",
     },
   ]),
 ];

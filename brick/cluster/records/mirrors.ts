@@ -14,6 +14,8 @@ export interface MirrorRecord {
   readonly isCreator: boolean;
   readonly settings: MirrorSettings;
   readonly members: readonly MirrorMember[];
+  /** At a primary: former members, which have left because they have lost a map shard here. */
+  readonly lostMembers?: readonly Pick<MirrorMember, "id" | "uuid" | "isCopied">[];
   /** Changes whenever the volumes get new attachments. Older holders' commands are refused. */
   readonly epoch: number;
   /** Raised by every change that needs a new session. */

@@ -8,6 +8,7 @@ import { pastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
 import { encodeRecoveryPoints } from "../../cluster/recovery-points.ts";
+import { lostKey } from "../../map/table/grain.ts";
 import { KiB } from "../../sizes.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 import { SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
@@ -85,6 +86,11 @@ test("the overwritten part of a large chunk counts as snapshot space", () => {
   const before = { op: 1, generation: 1, extents: [{ ...large, sectorCount: 16 }] };
   const now = { op: 2, generation: 3, extents: [large, small] };
   assert.deepEqual(count({ snapshots: [3] }, past(3, before), present(now)), [1, 0, "3: 1"]);
+});
+
+test("a mark of lost data takes no space", () => {
+  const marked = past(3, grain(1, 1, lostKey[0]!));
+  assert.deepEqual(count({ snapshots: [3] }, marked, present(grain(3, 2, 3))), [1, 0, "3: 1"]);
 });
 
 test("data shared by two snapshots counts as unique to neither", () => {

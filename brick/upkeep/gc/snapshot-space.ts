@@ -2,7 +2,7 @@ import { isPastBranch } from "../../cluster/branch-numbers.ts";
 import { type Branches, liveGeneration } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { hasChunk } from "../../map/table/grain.ts";
+import { hasStoredChunk } from "../../map/table/grain.ts";
 import { sectorBytes } from "../../sizes.ts";
 
 /**
@@ -38,7 +38,7 @@ export class SnapshotSpace {
     for (const { branch: recordBranch, generation, value } of records) {
       const upTo = isPastBranch(recordBranch) ? generation : liveGeneration;
       for (const extent of value.extents) {
-        if (!hasChunk(extent)) continue;
+        if (!hasStoredChunk(extent)) continue;
         const name = extent.key.toString("latin1");
         if (!chunks.has(name)) chunks.set(name, []);
         const { chunkSector: first, sectorCount } = extent;

@@ -2,6 +2,7 @@ import { chunkHasMessage, hasKeysMax } from "../../chunk/chunk-messages.ts";
 import { fragmentNames } from "../../chunk/fragment.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks } from "../../cluster/placement/placement.ts";
+import { isMarkedLost } from "../../map/table/grain.ts";
 import { type HeldChunk, partsOf } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -10,7 +11,7 @@ import { keyName } from "../../store/index/chunk-index.ts";
 /**
  * Finds the chunks that the responding bricks have no copy of, or fewer than k fragments. It first
  * asks the bricks that the map lists for each chunk, then all bricks. `isCertain` means that every
- * brick answered, so the chunks are lost.
+ * brick answered, or that none can have them, so the chunks are lost.
  */
 export async function findMissing<Chunk extends HeldChunk>(
   calls: Calls,
@@ -41,7 +42,7 @@ export async function findMissing<Chunk extends HeldChunk>(
   const names = doubtful.flatMap(namesOf);
   const answered = await Promise.all(bricks.map((brick) => ask(brick, names)));
   const missing = doubtful.filter(isMissing);
-  return { missing, isCertain: missing.length === 0 || !answered.includes(false) };
+  return { missing, isCertain: missing.every(isMarkedLost) || !answered.includes(false) };
 }
 
 /** The chunk's key, or the names of all fragments that it can have. */

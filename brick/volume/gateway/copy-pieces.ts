@@ -86,6 +86,7 @@ export class CopyPieces implements PieceSource {
     { grain, firstSector, lengthBytes }: Piece,
     ready: (pieces: Piece[]) => void,
     failed: (fault: VolumeFault) => void,
+    isLast: boolean,
   ): boolean {
     const toBytes = grain * grainBytes + firstSector * sectorBytes;
     const fromBytes = toBytes - this.#toBytes + this.#fromBytes;
@@ -94,12 +95,12 @@ export class CopyPieces implements PieceSource {
     if (this.#sameVolume && !isBefore && !isBehind) return false;
     const refusal = this.#lookup.refusal();
     if (refusal !== null) failed(refusal);
-    else this.#lookUpStep({ fromBytes, lengthBytes }, ready, failed);
+    else this.#lookUpStep({ fromBytes, lengthBytes, mustCarry: isLast }, ready, failed);
     return true;
   }
 
   #lookUpStep(
-    part: { fromBytes: number; lengthBytes: number },
+    part: { fromBytes: number; lengthBytes: number; mustCarry?: boolean },
     ready: (pieces: Piece[]) => void,
     failed: (fault: VolumeFault) => void,
   ): void {
@@ -116,7 +117,7 @@ export class CopyPieces implements PieceSource {
         for (const [at, extents] of reply.grains) found.set(at, extents);
         const next = grain + reply.coveredCount;
         if (next < endGrain) look(next);
-        else if (!this.#carrier.isNeededFor(found))
+        else if (!part.mustCarry && !this.#carrier.isNeededFor(found))
           ready(this.#pieces(fromBytes, lengthBytes, found));
         else {
           const toBytes = this.#toBytes + fromBytes - this.#fromBytes;

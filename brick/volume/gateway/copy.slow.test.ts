@@ -136,8 +136,8 @@ test("a copy whose source chunk is on no brick fails after a bounded number of l
   for (const { chunks } of cluster.bricks.values()) chunks.clear();
   const { mapLookups } = cluster;
   const copied = gateway.copyFrom(own(bench, 0), 64 * MiB, grainBytes);
-  assert.equal(codeOf(await until(bench, copied)), "unavailable");
-  assert.equal(cluster.mapLookups - mapLookups, 1 + renewalsMax);
+  assert.equal(codeOf(await until(bench, copied)), "lost");
+  assert.equal(cluster.mapLookups - mapLookups, 2 + renewalsMax);
   await cluster.time.run(1000);
   assert.equal(gateway.attached.ranges.heldCount, 0);
 });

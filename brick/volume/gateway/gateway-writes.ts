@@ -306,7 +306,7 @@ class WriteOperation extends Operation implements PieceOwner {
       }
       this.#finishIfSettled();
     };
-    return source.renew(write.piece, ready, (fault) => this.fail(fault));
+    return source.renew(write.piece, ready, (fault) => this.fail(fault), renewals === renewalsMax);
   }
 
   #endPiece(write: PieceWrite): void {

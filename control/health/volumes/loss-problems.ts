@@ -1,4 +1,8 @@
-import { type ClusterState, keptVolumes } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  keptVolumes,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
 import {
   isLossCheckDue,
   isShardLost,
@@ -28,7 +32,24 @@ const rangesNamedMax = 16;
 const snapshotsNamedMax = 8;
 
 export function lossProblems(facts: HealthInput): Finding[] {
-  return [...lostMaps(facts), ...lostChunks(facts), ...incompleteCopies(facts)];
+  return [lostMaps, lostChunks, incompleteCopies, lastCopies].flatMap((find) => find(facts));
+}
+
+function lastCopies({ state }: HealthInput): Finding[] {
+  return state.snapshots.flatMap(({ name: snapshot, lostAtPrimary = [] }) =>
+    lostAtPrimary.flatMap((uuid): Finding | [] => {
+      const name = volumeByUuid(state, uuid)?.name;
+      if (name === undefined || mirrorOf(state, uuid)) return [];
+      return {
+        code: "mirror_last_copy",
+        subject: `volume ${name}`,
+        what: `volume ${name} has left its mirror and may be the last whole copy: the primary has lost a part of its address map`,
+        sinceMs: 0,
+        doing: `the mirror's other volumes go on, so they may be newer; snapshot ${snapshot} keeps the state from before`,
+        advice: `fail the mirror over to this site, roll volumes that must match ${name} back to that snapshot, and run \`endisk mirror set MIRROR --add ${name}\`; or delete the snapshot to end this warning`,
+      };
+    }),
+  );
 }
 
 function incompleteCopies({ state }: HealthInput): Finding[] {
@@ -80,9 +101,19 @@ function lostMaps(facts: HealthInput): Finding[] {
     what: `${volumeText(state, uuid, name)} and its snapshots have lost data for good: all replicas of a part of its address map are gone`,
     sinceMs: notedAt(facts, "data_lost", `volume ${name}`),
     doing: "reads of that part fail with a medium error, and writes to it are not carried out",
-    advice: `${mirrorOf(state, uuid) ? "force a failover at its mirror's other site, or " : ""}restore a backup as a new volume, or copy what can be read; then ${riddanceText(state, uuid)}. \`endisk rescue\` can read the folder of a removed brick`,
+    advice: `${otherSiteAdvice(state, uuid)}restore a backup as a new volume, or copy what can be read; then ${riddanceText(state, uuid)}. \`endisk rescue\` can read the folder of a removed brick`,
     isCause: [`loss in ${uuid}`],
   }));
+}
+
+function otherSiteAdvice(state: ClusterState, uuid: string): string {
+  if (mirrorOf(state, uuid)) return "force a failover at its mirror's other site, or ";
+  const left = Object.values(state.mirrors).some(({ lostMembers }) =>
+    lostMembers?.some((member) => member.uuid === uuid && member.isCopied),
+  );
+  return left
+    ? "it has left its mirror, whose other site keeps a copy: do what `endisk status` says there, or "
+    : "";
 }
 
 function lostChunks({ state }: HealthInput): Finding[] {

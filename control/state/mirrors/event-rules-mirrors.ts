@@ -14,8 +14,7 @@ import type { Command } from "../commands.ts";
 import type { EventKind } from "../event-kinds.ts";
 import type { EventDraft, Severity } from "../events.ts";
 import { volumesText } from "../snapshots/event-rules-snapshots.ts";
-import { unfinishedCopies } from "./mirror-copies.ts";
-import { lossSnapshotsMax } from "./mirror-losses.ts";
+import { lossSnapshotsMax, unfinishedCopies } from "./mirror-copies.ts";
 
 type Change = readonly [kind: EventKind, severity: Severity, text: string];
 
@@ -102,6 +101,12 @@ function changesOf(
       ? `snapshot ${kept.name} keeps what this site had there`
       : `no further snapshot keeps what this site had there, as ${lossSnapshotsMax} are the limit`;
     changes.push(["mirror_data_marked", "critical", `has lost data at its primary; ${fate}`]);
+  }
+  const dropped = uuidsOf(old).filter((uuid) => now.lostMembers?.some((it) => it.uuid === uuid));
+  const lost = (command?.type === "followMirror" && command.loss?.uuids) || dropped;
+  if (lost.length > 0) {
+    const text = `goes on without ${volumesText(state, lost)}, as the primary has lost a part of the address map; the secondary keeps each complete copy`;
+    changes.push(["mirror_volume_left", "critical", text]);
   }
   const goal =
     old.task === "failover" ? "primary" : old.task === "handOver" ? "secondary" : now.role;

@@ -7,6 +7,7 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
+import { hasLostMap } from "../../../brick/cluster/losses.ts";
 import {
   isSynchronous,
   type MirrorMember,
@@ -28,7 +29,7 @@ import { snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { wrongVolumeSize } from "../values.ts";
 import { keepDeletedMs } from "../volumes/deletion-commands.ts";
 import { volumeCommands, withVolume } from "../volumes/volume-commands.ts";
-import { offeredVolume, withoutUnfinishedCopies } from "./mirror-copies.ts";
+import { offeredVolume, withLastCommonState, withoutUnfinishedCopies } from "./mirror-copies.ts";
 import { withAttachments, withMirror, withNewEpoch, withOneHolder } from "./mirror-rules.ts";
 import {
   claimedTerm,
@@ -67,6 +68,8 @@ export const mirrorCommands = {
     term: claimedTerm,
     session: sessionId,
     members: membersOf(followedMember.extend({ sizeBytes: counter })),
+    /** The volumes that leave as the primary has lost their maps, and an id for their snapshot. */
+    loss: z.object({ id: id128, uuids: membersOf(id128) }).optional(),
   }),
   /** Creates a volume at the secondary, as a member of its mirror from the start. */
   createMirrorVolume: addingCommand(createMirrorVolume, {
@@ -162,6 +165,8 @@ export function memberFault(state: ClusterState, uuid: string, id?: string): Com
   const other = mirrorOf(state, uuid);
   if (other && other.id !== id) return is("taken", `in mirror ${other.name} already`);
   if (volume.readOnly) return is("bad_value", "read-only; mirror a writable clone of it");
+  if (!other && hasLostMap(state, volume))
+    return is("bad_value", "without a part of its address map; restore it as a new volume");
   const restoring = restoreObstacle(volume);
   if (restoring !== null) return faultOf("not_now", restoring);
   return state.units[uuid]?.sanitize ? is("not_now", "being sanitized") : null;
@@ -268,7 +273,9 @@ function followMirror(state: ClusterState, command: CommandOf<"followMirror">): 
   const leaving = before.members.filter(({ id }) => !wanted.has(id));
   const changes = { name, settings, session, members, term: Math.max(term, before.term) };
   const mirror = { ...before, ...changes, revision: before.revision + 1 };
-  let after = withRecovered(state, before, leaving);
+  const kept = command.loss ? withLastCommonState(state, before, command.loss) : state;
+  if (kept === null) return refuse(state, "stale", `mirror ${name} has changed meanwhile`);
+  let after = withRecovered(kept, before, leaving);
   for (const { id, uuid } of members) {
     const [volume, { sizeBytes }] = [volumeByUuid(after, uuid)!, wanted.get(id)!];
     if (sizeBytes > volume.sizeBytes && wrongVolumeSize(sizeBytes) === null) {

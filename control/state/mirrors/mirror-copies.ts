@@ -13,6 +13,8 @@ import {
 } from "../../../brick/cluster/records/mirrors.ts";
 import { isTransferName } from "../../../brick/cluster/transfer-names.ts";
 import { withRollback } from "../snapshots/clone-commands.ts";
+import { snapshotsOf } from "../snapshots/snapshot-commands.ts";
+import { lossPrefix } from "../values.ts";
 import { deletionCommands } from "../volumes/deletion-commands.ts";
 import { takenName, withVolume } from "../volumes/volume-commands.ts";
 import { withMirror } from "./mirror-rules.ts";
@@ -21,6 +23,9 @@ import { withMirror } from "./mirror-rules.ts";
  * After a failover, hosts find their disks by name. So a secondary must never have a volume of the
  * right name with the wrong content, unless status says so. These are the rules for its copies.
  */
+
+/** The most snapshots of one volume that losses cause. The oldest stay: they have fewest marks. */
+export const lossSnapshotsMax = 4;
 
 /** Whether the site may name and label volumes in this project, or in none, and put them there. */
 export function isOpenTo(state: ClusterState, site: string, project: string | undefined): boolean {
@@ -93,6 +98,34 @@ export function offeredVolume(
   const volume = volumeNamed(state, name);
   const untilMs = volume && state.sites[site]?.offers?.[volume.uuid];
   return untilMs !== undefined && state.wallTimeMs < untilMs ? volume : undefined;
+}
+
+export function isAtLossLimit(state: ClusterState, uuids: readonly string[]): boolean {
+  const isAtLimit = (uuid: string) =>
+    snapshotsOf(state, uuid).filter(({ name }) => name.startsWith(lossPrefix)).length >=
+    lossSnapshotsMax;
+  return uuids.some(isAtLimit);
+}
+
+/**
+ * The mirror goes on without the volumes whose maps the primary has lost. This keeps the last state
+ * in which they fit the others, as snapshot `id`. Returns null if the mirror has no snapshot of it.
+ */
+export function withLastCommonState(
+  state: ClusterState,
+  { isConsistent, snapshot, recovery, members }: MirrorRecord,
+  { id, uuids }: { readonly id: string; readonly uuids: readonly string[] },
+): ClusterState | null {
+  const last = snapshotById(state, (isConsistent ? snapshot : recovery) ?? "");
+  const all = members.flatMap(({ uuid, isCopied }) =>
+    isCopied && last?.volumes[uuid] ? uuid : [],
+  );
+  if (!last || snapshotById(state, id) || !uuids.every((uuid) => all.includes(uuid))) return null;
+  // A volume leaves only once, so its own snapshot needs no limit.
+  const parts = (isAtLossLimit(state, all) ? uuids : all).map((uuid) => [uuid, last.volumes[uuid]]);
+  const name = `${lossPrefix}${id.slice(0, 8)}`;
+  const kept = { ...last, id, name, volumes: Object.fromEntries(parts), lostAtPrimary: uuids };
+  return { ...state, snapshots: [...state.snapshots, kept] };
 }
 
 /** Clears `isIncomplete`, because a mirror has adopted the volume and copied all of it. */

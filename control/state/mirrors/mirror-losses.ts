@@ -7,11 +7,12 @@ import {
 import { hasLostMap } from "../../../brick/cluster/losses.ts";
 import type { MirrorMember, MirrorRecord } from "../../../brick/cluster/records/mirrors.ts";
 import { withLossCheckDue } from "../shards/loss-commands.ts";
-import { snapshotsOf } from "../snapshots/snapshot-commands.ts";
+import { snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { lossPrefix } from "../values.ts";
 import { deletionCommands } from "../volumes/deletion-commands.ts";
 import { withVolume } from "../volumes/volume-commands.ts";
 import { holderOf, withRecovered } from "./mirror-commands.ts";
+import { isAtLossLimit } from "./mirror-copies.ts";
 import { withNewEpoch } from "./mirror-rules.ts";
 
 /**
@@ -19,8 +20,6 @@ import { withNewEpoch } from "./mirror-rules.ts";
  * so it puts that aside, and leaves the deletion to an operator.
  */
 
-/** The most snapshots of one volume that losses cause. The oldest stay: they have fewest marks. */
-export const lossSnapshotsMax = 4;
 /** The part of a name that leaves space for "-lost-" and eight digits. */
 const keptCharactersMax = 49;
 
@@ -40,10 +39,7 @@ export function withMarks(
 ): ClusterState {
   const after = hasNewMarks ? withLossCheckDue(state) : state;
   if (!hasMarkedData || recovery === undefined) return after;
-  const isAtLimit = (uuid: string) =>
-    snapshotsOf(state, uuid).filter(({ name }) => name.startsWith(lossPrefix)).length >=
-    lossSnapshotsMax;
-  if (Object.keys(recovery.volumes).some(isAtLimit)) return after;
+  if (isAtLossLimit(state, Object.keys(recovery.volumes))) return after;
   const kept = { ...recovery, name: `${lossPrefix}${recovery.id.slice(0, 8)}` };
   return { ...after, snapshots: [...after.snapshots, kept] };
 }
@@ -51,6 +47,7 @@ export function withMarks(
 /**
  * A volume that has lost a map shard takes no writes and no snapshot, so it would stop its mirror.
  * At a site that follows, it leaves under another name, and the next session makes a new copy.
+ * At the primary, it leaves, and the next session has the secondary keep its copy.
  * This is part of the command that loses the shard, because the serving brick may hang in a write.
  */
 export function withoutLostCopies(before: ClusterState, state: ClusterState): ClusterState {
@@ -60,12 +57,27 @@ export function withoutLostCopies(before: ClusterState, state: ClusterState): Cl
     if (areShardsAsBefore && before.mirrors[mirror.id] === mirror) return after;
     const follows =
       mirror.role === "secondary" || (mirror.task === "demote" && mirror.isSplitBrain);
-    if (!follows) return after;
     const lost = mirror.members.filter(({ uuid }) => hasLostMap(state, volumeByUuid(state, uuid)!));
-    return lost.length === 0
-      ? after
-      : lost.reduce(withCopyAside, withoutMembers(after, mirror, lost));
+    if (follows) return withCopiesAside(after, mirror, lost);
+    // With no volume left there is nothing to send, and a forced failover is the quickest way back.
+    if (mirror.role !== "primary" || [0, mirror.members.length].includes(lost.length)) return after;
+    const lostMembers = [...(mirror.lostMembers ?? []), ...lost]
+      .map(({ id, uuid, isCopied }) => ({ id, uuid, isCopied }))
+      .slice(-snapshotVolumesMax);
+    return withoutMembers(after, { ...mirror, lostMembers }, lost);
   }, state);
+}
+
+/** Also moves what the site has lost as the primary, so that the new primary can send it back. */
+function withCopiesAside(
+  state: ClusterState,
+  { lostMembers = [], ...mirror }: MirrorRecord,
+  lost: readonly MirrorMember[],
+): ClusterState {
+  if (lost.length === 0 && lostMembers.length === 0) return state;
+  const former = lostMembers.filter(({ uuid }) => volumeByUuid(state, uuid));
+  const rest = withoutMembers(state, { ...mirror, isRefilling: true }, lost);
+  return [...former, ...lost].reduce(withCopyAside, rest);
 }
 
 function withoutMembers(
@@ -78,7 +90,7 @@ function withoutMembers(
     members.some(({ uuid }) => snapshotById(state, id ?? "")?.volumes[uuid]) ? id : null;
   const rest: MirrorRecord = {
     ...mirror,
-    ...{ members, isRefilling: true, revision: mirror.revision + 1 },
+    ...{ members, revision: mirror.revision + 1 },
     ...{ snapshot: ifNeeded(mirror.snapshot), recovery: ifNeeded(mirror.recovery) },
     // No brick serves a mirror without volumes, so none would carry out its task.
     ...(members.length === 0 && { role: "secondary", task: null, isSplitBrain: false }),
@@ -87,7 +99,7 @@ function withoutMembers(
 }
 
 /** Frees the volume's name, and its share of the other site's quota, for the new copy. */
-function withCopyAside(state: ClusterState, { uuid }: MirrorMember): ClusterState {
+function withCopyAside(state: ClusterState, { uuid }: { uuid: string }): ClusterState {
   const { createdBySite: _site, ...volume } = volumeByUuid(state, uuid)!;
   const name = `${volume.name.slice(0, keptCharactersMax)}-lost-${uuid.slice(0, 8)}`;
   const command = { type: "renameVolume" as const, uuid, name, sessions: [] };

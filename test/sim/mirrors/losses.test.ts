@@ -7,13 +7,13 @@ import { grainBytes, MiB, sectorBytes } from "../../../brick/sizes.ts";
 import { checkState } from "../../../control/state/testing/check-state.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { rot } from "../testing/bit-flips.ts";
+import { assertHas, beginAtLargeSite, grainOf, keptAt, large, loseMap } from "./testing/losses.ts";
 import { MirrorScene, name, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
 
 /** Lost data at either site never stop a mirror, and status says what is not right. */
 
 const healOptions = { scrubPeriodMs: 2000, scrubBytesPerSecondMin: 64 * MiB };
-const grainOf = (text: string) => Buffer.alloc(grainBytes, text);
 const isLost = ({ state }: SimSite) => presentLosses(state, state.volumes.data!).length > 0;
 const stateAt = async (site: SimSite) =>
   (await site.call("GET /v1/mirrors/{name}", { name })).state;
@@ -42,10 +42,6 @@ async function reconnect(scene: MirrorScene) {
   await scene.untilInSync();
 }
 
-async function assertHas(scene: MirrorScene, site: SimSite, expected: Buffer, grain = 0) {
-  assert.ok(expected.equals(await site.readSnapshot(await scene.snapshot(site), "data", [grain])));
-}
-
 /** What a host gets from these sectors: the first byte of each, or the fault. */
 async function sectorsAt(site: SimSite, sectors: number[], volume = "data") {
   const got: (number | string)[] = [];
@@ -58,8 +54,6 @@ async function sectorsAt(site: SimSite, sectors: number[], volume = "data") {
   return got;
 }
 
-const keptAt = ({ state }: SimSite) =>
-  state.snapshots.filter(({ name }) => name.startsWith("before-loss-"));
 const writeSector = (site: SimSite, sector: number) =>
   site.write("data", sector * sectorBytes, Buffer.alloc(sectorBytes, 1));
 
@@ -233,22 +227,6 @@ test("marks end when the primary finds its data again", async () => {
   await assertHas(scene, oslo, grainOf("never sent"));
 });
 
-/** A site that outlives two bricks, and adds shards for new volumes as real clusters do. */
-const large = { bricks: 5, shardsPerBrick: 8 };
-
-/** Loses all bricks that have the first map shard of volume `data`. */
-async function loseMap(site: SimSite, meanwhile = () => {}) {
-  const { cluster } = site;
-  const { members } = site.state.shards[site.state.volumes.data!.shards[0]!]!;
-  await cluster.takeDown(...members);
-  meanwhile();
-  for (const number of members) {
-    cluster.gone.set(number, 0);
-    await site.call("POST /v1/bricks/{number}/remove", { number, lost: true, acceptLoss: true });
-  }
-  checkState(site.state);
-}
-
 test("a copy that has lost its map is made anew, and the hosts of a strict mirror go on", async () => {
   const scene = await MirrorScene.begin("remote-sync", { strict: true }, { ...small, oslo: large });
   const { bern, oslo } = scene;
@@ -265,8 +243,12 @@ test("a copy that has lost its map is made anew, and the hosts of a strict mirro
 });
 
 test("a primary that has lost its map leaves the secondary whole, and gets all back from it", async () => {
-  const scene = await MirrorScene.begin("async", {}, { ...large, oslo: small });
+  const scene = await MirrorScene.prepare({ ...large, oslo: small });
   const { bern, oslo } = scene;
+  // A clone has the shards of its source, so no volume of the mirror is left.
+  await bern.cluster.destroyVolume("log");
+  await bern.call("POST /v1/volumes/{name}/clone", { name: "data", as: "log" });
+  await scene.create("async");
   await scene.fill();
   await scene.untilInSync();
   await loseMap(bern);
@@ -275,4 +257,33 @@ test("a primary that has lost its map leaves the secondary whole, and gets all b
   await scene.failOver(oslo, true);
   await scene.demote(bern);
   await scene.checkEqual(oslo, 30_000);
+});
+
+test("a strict mirror goes on without a volume whose map the primary has lost, and the secondary keeps that", async () => {
+  const scene = await beginAtLargeSite("remote-sync");
+  const { bern, oslo } = scene;
+  await loseMap(bern, async () => {
+    scene.resetConnections();
+    await scene.until(() => !scene.record(oslo)!.isConsistent);
+    assert.equal(scene.record(bern)!.members.length, 2, "the bricks may come back");
+  });
+  assert.equal(scene.record(bern)!.members.length, 1);
+  await bern.write("log", 0, grainOf("newer"));
+  assert.ok(scene.record(bern)!.isProtected);
+  assert.match(JSON.stringify(await bern.call("GET /v1/status")), /other site keeps a copy/);
+  assert.match(await oslo.problems(), /^mirror_last_copy: volume data /);
+  for (const site of [bern, oslo])
+    assert.match(JSON.stringify(await site.call("GET /v1/events")), /goes on without volume data/);
+  const again = await bern.refusal("POST /v1/mirrors/{name}/set", { name, add: ["data"] });
+  assert.match(again, /without a part of its address map/);
+  assert.deepEqual(await oslo.readSnapshot(keptAt(oslo)[0]!.id, "log", [0]), grainOf("common"));
+
+  await oslo.call("POST /v1/mirrors/{name}/failover", { name });
+  await scene.untilInSync(oslo);
+  assert.deepEqual(await oslo.read("log", 0, grainBytes), grainOf("newer"));
+  await scene.set({ add: ["data"] }, oslo);
+  await scene.untilInSync(oslo);
+  await assertHas(scene, bern, grainOf("common"));
+  assert.equal(await oslo.problems(), "");
+  for (const { state } of [bern, oslo]) checkState(state);
 });

@@ -53,7 +53,9 @@ test("what a tenant or a paired site can cause does not hold an upgrade up", () 
   const split = { ...problem("mirror_split_brain", "critical"), subject: "mirror db" };
   const byRenames = ["protection_moved", "mirror_names_differ"] as const;
   const byData = ["quota_reached", "backup_skipped", "copies_blocked", "code_blocked"] as const;
-  const warnings = [...byRenames, ...byData].map((code) => problem(code, "warning"));
+  const warnings = [...byRenames, ...byData, "mirror_last_copy" as const].map((code) =>
+    problem(code, "warning"),
+  );
   const facts = status([], ...warnings, split);
   assert.equal(upgradeObstacle(facts, new Set(["mirror_split_brain mirror db"])), null);
   assert.equal(upgradeObstacle(facts, new Set()), "mirror_split_brain");

@@ -40,6 +40,7 @@ const harmlessCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "code_blocked",
   "protection_moved",
   "mirror_names_differ",
+  "mirror_last_copy",
 ]);
 
 export function problemKey({ code, subject }: Problem): string {
