@@ -10,6 +10,8 @@ import { packsOf } from "./used-places.ts";
 
 const locksFolder = "locks/";
 const reserveMs = 3 * 24 * 3_600_000;
+/** No lock can be shortened, so a reservation trusts a store's date only this far ahead. */
+const storeAheadMsMax = 30 * 24 * 3_600_000;
 
 /** Complete backups, newest first; damaged records are left out. */
 export async function listBackups(repository: Repository): Promise<NamedBackup[]> {
@@ -88,8 +90,13 @@ export async function lockBackup(
  * Locks the backup for a few days while a volume is being restored from it. The lock is in the
  * repository because the restoring cluster may be unknown to the other clusters.
  */
-export async function reserveBackup(repository: Repository, name: string): Promise<void> {
-  const untilMs = (await storeNowMs(repository.objects)) + reserveMs;
+export async function reserveBackup(
+  repository: Repository,
+  name: string,
+  wallMs: number,
+): Promise<void> {
+  const storeMs = await storeNowMs(repository.objects);
+  const untilMs = Math.min(storeMs, wallMs + storeAheadMsMax) + reserveMs;
   if (((await locksIn(repository)).get(name) ?? 0) < untilMs) {
     await putLock(repository, name, untilMs);
   }

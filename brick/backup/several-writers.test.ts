@@ -100,7 +100,7 @@ test("the lock that a restore takes on a backup does not shorten a concurrent lo
   const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
   const untilMs = scene.wallMs + 365 * day;
   beforePut(scene.store, "locks/", () => lockBackup(repository, name, untilMs));
-  await reserveBackup(repository, name);
+  await reserveBackup(repository, name, scene.wallMs);
   assert.equal((await locksIn(repository)).get(name), untilMs);
 });
 
@@ -120,7 +120,7 @@ test("backing up a snapshot again does not delete its earlier backup if that is 
   };
   beforePut(scene.store, "removals/", run);
   await prune(deps);
-  await reserveBackup(repository, made[0]!.name);
+  await reserveBackup(repository, made[0]!.name, scene.wallMs);
   await run();
   assert.notEqual(made[1]!.name, made[0]!.name);
   assert.ok(scene.store.objects.has(scene.stored(made[0]!.name)));

@@ -3,7 +3,11 @@ import type { FoundBackup } from "../../brick/backup/found-backup.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { type ClusterState, keptVolume } from "../../brick/cluster/cluster-state.ts";
-import type { BackedUpRecord } from "../../brick/cluster/records/backups.ts";
+import {
+  type BackedUpRecord,
+  repositoryById,
+  workKeyOf,
+} from "../../brick/cluster/records/backups.ts";
 import type { CommandOf } from "../state/commands.ts";
 
 /**
@@ -27,8 +31,12 @@ export async function verifyRepository(
 ): Promise<{ readBytes: number; damaged: (FoundBackup & { goneAfterMs?: number })[] }> {
   // A backup that completes or expires meanwhile is in only one of the two states.
   const before = new Set(state().backedUp.map(idStartOf));
+  const workKey = workKeyOf(repositoryById(state(), id));
   // No listing of its own: a store could show there what it has kept out of the verification.
   const { checked: found, ...verified } = await worker.verify(access, share);
+  if (workKey !== workKeyOf(repositoryById(state(), id))) {
+    throw new Error("the repository was moved or forgotten meanwhile");
+  }
   const gone = state().backedUp.filter((known) => {
     const start = idStartOf(known);
     const isListed = found.some(({ backup }) => backup.startsWith(start));

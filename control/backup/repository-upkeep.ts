@@ -1,6 +1,7 @@
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import type { RepositoryRecord } from "../../brick/cluster/records/backups.ts";
+import { workKeyOf } from "../../brick/cluster/records/backups.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Worker, Workers } from "../../brick/platform/workers.ts";
@@ -44,10 +45,11 @@ export class RepositoryUpkeep {
       // A last run in the future means that the clock was ahead.
       const isDue = Math.abs(platform.clock.wallMs() - repository.tendedMs) >= everyMs;
       const isOurs = workerBrickOf(state(), repository) === self;
-      if (!isDue || !isOurs || this.#tending.has(repository.id)) continue;
-      this.#tending.add(repository.id);
+      const key = workKeyOf(repository);
+      if (!isDue || !isOurs || this.#tending.has(key)) continue;
+      this.#tending.add(key);
       const tended = this.#loop.during(this.#tend(repository));
-      void tended.finally(() => this.#tending.delete(repository.id));
+      void tended.finally(() => this.#tending.delete(key));
     }
     return checkEveryMs;
   }

@@ -1,6 +1,7 @@
 import type { FoundBackup } from "../../brick/backup/found-backup.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
+import { workKeyOf } from "../../brick/cluster/records/backups.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { crc32 } from "../../brick/crc32.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
@@ -51,7 +52,7 @@ const keyWaitMsMax = 20_000;
 const partBytesMax = MiB;
 
 interface Job {
-  /** The id of the repository whose `runningMax` the job counts towards; "" for a listing. */
+  /** `workKeyOf` the repository whose `runningMax` the job counts towards; "" for a listing. */
   readonly countsFor: string;
   /** The encoded result, or null while the job runs. */
   answer: Buffer | null;
@@ -66,7 +67,7 @@ export class RepositoryWork {
   readonly #deps: RepositoryWorkDeps;
   /** The jobs of this brick, by request id. */
   readonly #jobs = new Map<string, Job>();
-  /** By repository id: the listing in progress, and the one that follows for later callers. */
+  /** By `workKeyOf`: the listing in progress, and the one that follows for later callers. */
   readonly #listings = new Map<string, { now: Listing; next: Listing | null }>();
 
   constructor(deps: RepositoryWorkDeps) {
@@ -121,7 +122,7 @@ export class RepositoryWork {
   }
 
   #begin(id: string, repository: SealedRepository, work: Work): Job {
-    const countsFor = work.name === "list" ? "" : repository.id;
+    const countsFor = work.name === "list" ? "" : workKeyOf(repository);
     const running = [...this.#jobs.values()].filter(
       (job) => job.countsFor === countsFor && job.answer === null,
     );
@@ -210,7 +211,7 @@ export class RepositoryWork {
       case "test":
         return worker.test(access);
       case "list":
-        return this.#list(repository.id, access);
+        return this.#list(workKeyOf(repository), access);
       case "measure":
         return worker.measure(access, work.backup);
       case "remove":

@@ -17,6 +17,7 @@ import {
   type BackupRunRecord,
   type RepositoryRecord,
   repositoryById,
+  workKeyOf,
 } from "../../brick/cluster/records/backups.ts";
 import type { SnapshotSource } from "../../brick/cluster/snapshot-source.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
@@ -56,6 +57,7 @@ export interface OpenSnapshot extends SnapshotSource {
 /** A backup run in progress on this brick. */
 interface Active {
   readonly run: BackupRunRecord;
+  readonly workKey: string;
   readonly begunMs: number;
   readonly abort: AbortController;
   /** The latest progress report for each volume, by uuid. */
@@ -116,8 +118,10 @@ export class BackupRunner {
 
   #review(): number | null {
     const state = this.#deps.state();
-    for (const { run, abort } of this.#active.values()) {
+    for (const { run, abort, workKey } of this.#active.values()) {
       if (!this.#isOurs(state, run)) abort.abort();
+      const hasMoved = workKey !== workKeyOf(repositoryById(state, run.repository));
+      if (hasMoved) this.#active.delete(run.repository);
     }
     for (const id of this.#pauses.keys()) {
       if (state.backupRuns[id] === undefined) this.#pauses.delete(id);
@@ -168,7 +172,8 @@ export class BackupRunner {
   ): Promise<void> {
     const begunMs = this.#deps.platform.clock.nowMs();
     const abort = new AbortController();
-    const active: Active = { run, begunMs, abort, reports: new Map(), unfit: new Map() };
+    const workKey = workKeyOf(repository);
+    const active: Active = { run, workKey, begunMs, abort, reports: new Map(), unfit: new Map() };
     this.#active.set(run.repository, active);
     const about = { repository: repository.name, snapshot: snapshot.name };
     this.#deps.platform.trace("backup.begun", about);
@@ -189,7 +194,7 @@ export class BackupRunner {
       if (active.unfit.size > 0) await this.#giveUp(active);
       else if (!active.abort.signal.aborted) this.#noteFailure(run, error, failures);
     } finally {
-      this.#active.delete(run.repository);
+      if (this.#active.get(run.repository) === active) this.#active.delete(run.repository);
       this.#deps.platform.clock.soon(() => this.review());
     }
   }

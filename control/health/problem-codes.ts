@@ -92,7 +92,10 @@ export const problemTable = {
   mirror_buffer_small: ["warning", "The kernel grants mirrors a UDP buffer of less than 4 MiB."],
   receiver_failing: ["warning", "Three notifications in a row did not reach a receiver."],
   certificate_names: ["info", "Your own self-signed certificate lacks the address of a brick."],
-  certificate_ends: ["warning", "The certificate expires within 30 days, or is unreadable."],
+  certificate_ends: [
+    "warning",
+    "The certificate expires within 30 days, is not valid yet, or is unreadable.",
+  ],
 } as const satisfies Record<string, readonly [Severity, string]>;
 
 export type ProblemCode = keyof typeof problemTable;

@@ -315,7 +315,10 @@ function hasSurvivor(tracker: BrickTracker, state: ClusterState): boolean {
 export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boolean {
   const { clusterTimeMs, deleted, orphans, pendingKeys } = state;
   const sinceMs = clusterNowMs - clusterTimeMs;
-  const tables = [deleted, orphans, pendingKeys, state.attachTokens, state.joinTokens];
+  const offers = Object.values(state.sites)
+    .flatMap((site) => Object.values(site.offers ?? {}))
+    .filter(({ expiresMs }) => expiresMs > clusterTimeMs);
+  const tables = [deleted, orphans, pendingKeys, state.attachTokens, state.joinTokens, offers];
   const ending = tables.flatMap((table) => Object.values<{ expiresMs: number }>(table));
   if (sinceMs >= slowTimeStepMs && (ending.length > 0 || countsTime(state))) return true;
   // Commit at once when a deadline has passed, because only committed time expires records.

@@ -6,14 +6,16 @@ import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { bricksText, counted, listText } from "../state/counted-text.ts";
 import { volumesText } from "../state/snapshots/event-rules-snapshots.ts";
-import { orphansPerVolumeMax } from "../state/volumes/deletion-commands.ts";
 
-/** Asks a brick's portal which initiator ports use a volume. */
+/** So many of the longest names fill half a message. */
+const pagePortsMax = 2048;
+
+/** Asks a brick's portal which initiator ports use a volume, in sorted pages. */
 export const volumeUsersMessage = message({
   type: 60,
   level: 1,
-  request: json(z.object({ uuid: z.string().max(32) })),
-  reply: json(z.object({ ports: z.array(z.string().max(255)).max(orphansPerVolumeMax) })),
+  request: json(z.object({ uuid: z.string().max(32), after: z.string().max(255) })),
+  reply: json(z.object({ ports: z.array(z.string().max(255)).max(pagePortsMax) })),
   timeoutMs: 1500,
 });
 
@@ -25,9 +27,9 @@ export function serveVolumeUsers(
   calls: Calls,
   usersOf: (uuid: string) => readonly string[] | null,
 ): void {
-  calls.handle(volumeUsersMessage, ({ uuid }, reply) => {
-    const ports = usersOf(uuid)?.slice(0, orphansPerVolumeMax);
-    if (ports !== undefined) reply({ ports });
+  calls.handle(volumeUsersMessage, ({ uuid, after }, reply) => {
+    const ports = usersOf(uuid)?.filter((port) => port > after);
+    if (ports !== undefined) reply({ ports: ports.sort().slice(0, pagePortsMax) });
   });
 }
 
@@ -37,7 +39,16 @@ async function askVolumeUsers(
   brick: BrickNumber,
   uuid: string,
 ): Promise<readonly string[] | null> {
-  return (await calls.request(brick, volumeUsersMessage, { uuid }))?.ports ?? null;
+  const ports: string[] = [];
+  for (;;) {
+    const page = await calls.request(brick, volumeUsersMessage, {
+      uuid,
+      after: ports.at(-1) ?? "",
+    });
+    if (page === null) return null;
+    ports.push(...page.ports);
+    if (page.ports.length < pagePortsMax) return ports;
+  }
 }
 
 /** Collects the volume's sessions. `unknown` lists the silent bricks, which may have more. */
@@ -59,7 +70,7 @@ export async function askAllUsers(
   // Silent bricks do not matter if the volume is not attached, since no host can be doing I/O.
   const silent = attachments[uuid] === undefined ? [] : asked.filter((_, at) => !answers[at]);
   return {
-    ports: [...ports].sort().slice(0, orphansPerVolumeMax),
+    ports: [...ports].sort(),
     unknown: silent.map(({ number }) => number),
   };
 }

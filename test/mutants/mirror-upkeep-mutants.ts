@@ -274,8 +274,8 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
     {
       name: "mirror upkeep: a site adopts a volume without an offer",
       file: "control/state/mirrors/mirror-copies.ts",
-      text: "untilMs !== undefined && state.wallTimeMs < untilMs",
-      instead: "state.wallTimeMs < (untilMs ?? Infinity)",
+      text: "isOfferOpen(offer, state)",
+      instead: "!offer || isOfferOpen(offer, state)",
       scenario: "a site gets no volume that is not offered to it, in use, or unfit",
     },
   ]),

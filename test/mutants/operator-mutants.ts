@@ -28,9 +28,9 @@ export const operatorMutants: readonly Mutant[] = [
   ...inFile("tools/endisk/client/restore-file.test.ts", [
     {
       name: "operator: a restore overwrites its recovery file",
-      file: "tools/endisk/client/restore-file-io.ts",
-      text: "target.dev === dev && target.ino === ino",
-      instead: "to.file === recoveryFile",
+      file: "tools/endisk/transfer/destination-io.ts",
+      text: "target.dev === source.dev && target.ino === source.ino",
+      instead: "file === input",
       scenario: "a restore overwrites a file only if told to, and never the recovery file",
     },
   ]),

@@ -6,7 +6,7 @@ export const repositoryUseMutants: readonly Mutant[] = [
     {
       name: "a repository moves under a running backup",
       file: "control/state/backups/backup-commands.ts",
-      text: "isRunning && reach.address !== address",
+      text: "isRunning && workKeyOf(reach) !== workKeyOf(repository)",
       instead: 'isRunning && reach.address === ""',
       scenario: "a repository that has moved keeps its schedule, and its stuck restore resumes",
     },
@@ -94,8 +94,8 @@ export const repositoryUseMutants: readonly Mutant[] = [
     {
       name: "listings use up a repository's jobs",
       file: "control/backup/repository-work.ts",
-      text: 'work.name === "list" ? "" : repository.id',
-      instead: "repository.id",
+      text: 'work.name === "list" ? "" : workKeyOf(repository)',
+      instead: "workKeyOf(repository)",
       scenario: "many listings, at once or in a row, are all answered and hold up no restore",
     },
   ]),

@@ -63,7 +63,7 @@ export const routeMutants: readonly Mutant[] = [
     {
       name: "routes: a backup can be locked for ever",
       file: "control/api/backups/backups.ts",
-      text: "wrongLockLength(untilMs - admin.wallMs())",
+      text: "wrongLockLength(untilMs - (await admin.agreedWallMs()))",
       instead: "wrongLockLength(Math.min(1, untilMs - admin.wallMs()))",
       scenario: "times, durations, retentions and rates have the same bounds in all routes",
     },

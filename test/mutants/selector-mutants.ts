@@ -107,7 +107,7 @@ export const selectorMutants: readonly Mutant[] = [
     {
       name: "policy: any old backup counts",
       file: "control/health/backups/backup-status.ts",
-      text: " || takenMs < recentFromMs",
+      text: " || ageMs(takenMs) > recentMs",
       instead: "",
       scenario: "status reports a volume whose only backup is old, until it has a schedule",
     },

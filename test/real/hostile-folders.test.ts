@@ -8,6 +8,7 @@ import { refusePlantedLinks } from "../../brick/platform/linux/foreign-names-io.
 import { readPlainFile } from "../../brick/platform/linux/plain-file-io.ts";
 import { readSecret } from "../../control/api/api-secret-io.ts";
 import { establishServer } from "../../tools/endisk/backup-server/server-identity-io.ts";
+import { NewRecoveryFile } from "../../tools/endisk/client/recovery-file-io.ts";
 import { clusterOptionsHeading, commandsUnder } from "../../tools/endisk/command-line/help.ts";
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
 import { readIdentity } from "../../tools/endisk/data-folder/brick-identity-io.ts";
@@ -24,7 +25,11 @@ import {
   takePidFile,
 } from "../../tools/endisk/server/pid-file-io.ts";
 import { checkedFolders } from "../../tools/endisk/setup/folders-io.ts";
-import { checkDestination } from "../../tools/endisk/transfer/destination-io.ts";
+import {
+  checkDestination,
+  type OutgoingDisk,
+  writeDisk,
+} from "../../tools/endisk/transfer/destination-io.ts";
 import { openDrive } from "../../tools/endisk/transfer/drive-reader-io.ts";
 import { openSource } from "../../tools/endisk/transfer/source-io.ts";
 import { writeDurably } from "../../tools/linux/durable-files-io.ts";
@@ -166,6 +171,7 @@ test("root follows another user's link only to that user's files", async (t) => 
     () => openQuietly(file),
     () => openSource(quiet, { file, format: "raw", acceptLoss: true }, held),
     () => checkDestination({ file: at("store/new.raw"), format: "raw", overwrite: false }),
+    () => new NewRecoveryFile(at("store/passwd")),
   ]) {
     await assert.rejects(async () => use(), { code: "EFOREIGN" }, String(use));
   }
@@ -198,4 +204,63 @@ test("another user cannot turn a checked image into one that names a file of roo
     assert.deepEqual(await reader.read(0, 512), Buffer.alloc(512), name);
   }
   await assert.rejects(open("a.vmdk"), /a-flat.vmdk/);
+});
+
+const disk: OutgoingDisk = {
+  sizeBytes: 512,
+  dataBytes: async () => 512,
+  writeRaw: (target) => target.write(0, Buffer.alloc(512, 1)),
+};
+
+test("a folder that becomes a link after its check leads root's output nowhere else", async (t) => {
+  const outputs = [{}, { isResumable: true } as const].map(
+    (kind) => (file: string, swap: () => number) =>
+      writeDisk(
+        quiet,
+        { ...disk, ...kind, dataBytes: async () => swap() },
+        { file, format: "raw" },
+      ),
+  );
+  outputs.push(async (file, swap) => {
+    const made = new NewRecoveryFile(file);
+    swap();
+    made.remove();
+  });
+  for (const output of outputs) {
+    const [theirs, ours] = [newFolder(), newFolder()];
+    giveAway(t, theirs);
+    await output(join(theirs, "out"), () => {
+      fs.renameSync(theirs, `${theirs}.moved`);
+      fs.symlinkSync(ours, theirs);
+      fs.lchownSync(theirs, uid, -1);
+      return 0;
+    });
+    assert.deepEqual(fs.readdirSync(ours), []);
+    t.mock.restoreAll();
+  }
+});
+
+test("a pipe that becomes a link after its check is not written", async () => {
+  const file = join(newFolder(), "pipe");
+  plantFifo(file);
+  const writing = writeDisk(quiet, disk, { file, format: "raw" });
+  fs.unlinkSync(file);
+  plantLink(file);
+  await assert.rejects(writing, /was replaced/);
+  assert.equal(fs.readFileSync(victim, "utf8"), content);
+});
+
+test("no disk is written over a key", async () => {
+  const folder = newFolder();
+  for (const name of ["given", "master.key", "cluster.secret"]) {
+    const file = join(folder, name);
+    fs.writeFileSync(file, content, { mode: 0o600 });
+    if (name !== "given")
+      await assert.rejects(
+        writeDisk(quiet, disk, { file, format: "raw", overwrite: true }),
+        /key of a brick/,
+      );
+  }
+  const line = `rescue a --data ${newFolder()} --master-key-file ${folder}/given --to ${folder}/./given --overwrite`;
+  assert.match((await runEndisk(line.split(" "))).output, /is the master key file/);
 });

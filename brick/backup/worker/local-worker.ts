@@ -325,7 +325,9 @@ export class LocalWorker implements BackupWorker {
     if (nowMs - (this.#reservedMs.get(name) ?? Number.NEGATIVE_INFINITY) < reserveEveryMs) return;
     this.#reservedMs.set(name, nowMs);
     try {
-      await this.#with(access, (repository) => reserveBackup(repository, backupsFolder + backup));
+      await this.#with(access, (repository) =>
+        reserveBackup(repository, backupsFolder + backup, this.#deps.clock.wallMs()),
+      );
     } catch {
       // Ignore a failure to lock: the store may be read-only, and real faults fail the restore.
     }

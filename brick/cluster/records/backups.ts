@@ -88,6 +88,16 @@ export interface GivenUpRecord {
   readonly sinceMs: number;
 }
 
+/**
+ * Names a repository at its present place. Work in progress is kept under this key, so that a store
+ * which a repository has left cannot hold up the work at its new one.
+ */
+export function workKeyOf(
+  repository?: Pick<RepositoryRecord, "id" | "endpoint" | "address">,
+): string {
+  return repository ? `${repository.id} ${repository.endpoint} ${repository.address}` : "";
+}
+
 interface Repositories {
   readonly repositories: { readonly [name: string]: RepositoryRecord };
 }

@@ -17,8 +17,8 @@ export interface SiteRecord {
   readonly quotaBytes: number;
   /** The projects here that its mirrors may put volumes into. Absent: none. */
   readonly projects?: readonly string[];
-  /** The volumes here that its mirrors may adopt: by uuid, until when, in ms since 1970. */
-  readonly offers?: { readonly [uuid: string]: number };
+  /** The volumes here that its mirrors may adopt, by uuid. */
+  readonly offers?: { readonly [uuid: string]: Offer };
   /** The other site's cluster id, as it has claimed it. */
   readonly clusterId: string;
   /** 1 if this cluster made the token, and 2 if it used it. */
@@ -40,4 +40,20 @@ export function siteNamed(
   name: string,
 ): SiteRecord | undefined {
   return Object.values(sites).find((site) => site.name === name);
+}
+
+/** An offer ends by either clock: a date can be wrong, and cluster time stops in an outage. */
+interface Offer {
+  /** In ms since 1970. */
+  readonly untilMs: number;
+  /** In cluster time. */
+  readonly expiresMs: number;
+}
+
+export function isOfferOpen(
+  offer: Offer | undefined,
+  now: { readonly wallTimeMs: number; readonly clusterTimeMs: number },
+): boolean {
+  if (offer === undefined) return false;
+  return now.wallTimeMs < offer.untilMs && now.clusterTimeMs < offer.expiresMs;
 }

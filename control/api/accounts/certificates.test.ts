@@ -8,7 +8,7 @@ import { makeCertificate, useCertificate, wrongCertificate } from "./certificate
 test("a certificate is made for bricks that have only loopback addresses", async () => {
   const admin = {
     state: { bricks: { 1: { status: "up", apiAddress: "127.0.0.1:3280" } } },
-    wallMs: () => Date.UTC(2027, 0),
+    agreedWallMs: async () => Date.UTC(2027, 0),
     deps: { random: (bytes: number) => Buffer.alloc(bytes, 1) },
     clusterSecret: Buffer.alloc(32, 7),
     change: async () => ({}),

@@ -33,10 +33,10 @@ export function certificateView(chain: string | null): Certificate | null {
 }
 
 /** Creates and installs a self-signed certificate for the bricks' addresses and `more` names. */
-export function makeCertificate(admin: Admin, more: readonly string[]): Promise<Certificate> {
+export async function makeCertificate(admin: Admin, more: readonly string[]): Promise<Certificate> {
   const names = [...brickHosts(admin.state), ...more];
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const nowMs = admin.wallMs();
+  const nowMs = await admin.agreedWallMs();
   const root = selfSignedCertificate({
     place: "root",
     keys,

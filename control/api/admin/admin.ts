@@ -156,6 +156,13 @@ export class Admin {
     return warnings.length === 0 ? reply : { ...(reply as object), warnings };
   }
 
+  /** The median of the bricks' dates, for what cannot be corrected later. Ours breaks a tie. */
+  async agreedWallMs(): Promise<number> {
+    const dates = [...(await this.stats()).values()].map(({ wallMs }) => wallMs);
+    if (dates.length % 2 === 0) dates.push(this.wallMs());
+    return dates.sort((a, b) => a - b)[dates.length >> 1]!;
+  }
+
   /** The current reports of the bricks that answer. */
   stats(): Promise<AllStats> {
     return askAllStats(this.node.calls, () => this.state);

@@ -157,7 +157,7 @@ export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<
 export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: number) {
   const { repository, chosen } = await chosenBackup(admin, choice, "change");
   const { backup, lockedUntilMs } = chosen;
-  const wrong = wrongLockLength(untilMs - admin.wallMs());
+  const wrong = wrongLockLength(untilMs - (await admin.agreedWallMs()));
   if (wrong !== null) throw new Refusal("invalid", `cannot lock backup ${choice.backup}: ${wrong}`);
   if (untilMs < lockedUntilMs) {
     // Accept a time up to a second early, since listings round a lock's expiry to whole seconds.

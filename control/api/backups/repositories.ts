@@ -6,8 +6,10 @@ import {
   type RepositoryRecord,
   repositoryById,
   repositoryNamed,
+  workKeyOf,
 } from "../../../brick/cluster/records/backups.ts";
 import { isSameSecret } from "../../../brick/same-secret.ts";
+import { goneCommand } from "../../backup/missing-backups.ts";
 import type { SealedRepository } from "../../backup/repository-keys.ts";
 import type { Work, WorkAnswer, WorkName } from "../../backup/work-messages.ts";
 import { newRepositoryFault } from "../../state/backups/backup-commands.ts";
@@ -134,10 +136,29 @@ async function changeRepository(admin: Admin, known: RepositoryRecord, request: 
   const { endpoint, region, brick = 0, bytesPerSecondMax: rateBytes = 0 } = request;
   const sealed = seal(admin, known, request, isEncrypted);
   const reach = { address: request.address, endpoint, region, brick, sealed };
-  await work(admin, { ...known, ...reach }, { name: "examine" });
-  await admin.submit({ type: "changeRepository", id, ...reach, rateBytes });
+  const changed = { ...known, ...reach };
+  await work(admin, changed, { name: "examine" });
+  const isMove = workKeyOf(changed) !== workKeyOf(known) || brick !== known.brick;
+  const { found, notes = [] } = isMove ? await compareCopy(admin, changed) : {};
+  await admin.submit({ type: "changeRepository", id, ...reach, rateBytes, found });
+  // If a crash comes before these, status warns already, and the next verification does the rest.
+  for (const note of notes) await admin.change(note);
   // The change is made, so the caller needs the new recovery file even if the store now fails.
   return withRecoveryFile(admin, name).catch(() => withRecoveryFile(admin, name, false));
+}
+
+/** Finds what a repository's new place lacks. That is no refusal: the old place may be lost. */
+async function compareCopy(admin: Admin, copy: RepositoryRecord) {
+  const { state } = admin;
+  const listed = await work(admin, copy, { name: "list" });
+  const present = new Set(listed.map(({ snapshot, uuid }) => snapshot + uuid));
+  const notes = state.backedUp
+    .filter(
+      ({ repository, snapshot, uuid }) => repository === copy.id && !present.has(snapshot + uuid),
+    )
+    .map((known) => goneCommand(state, known, listed));
+  const lockedCount = listed.filter(({ lockedUntilMs }) => lockedUntilMs > admin.wallMs()).length;
+  return { found: { goneCount: notes.length, lockedCount }, notes };
 }
 
 /** Writes the repository's first files unless it has them, and returns its recovery file. */

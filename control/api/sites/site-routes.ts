@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
-import { type SiteRecord, siteNamed } from "../../../brick/cluster/records/sites.ts";
+import { isOfferOpen, type SiteRecord, siteNamed } from "../../../brick/cluster/records/sites.ts";
 import { printable } from "../../../brick/printable.ts";
 import { noSitePort, ownAddresses } from "../../site/pairing.ts";
 import { parseSiteToken, siteTokenText, tokenPairing } from "../../site/site-token.ts";
@@ -157,9 +157,10 @@ function siteView(admin: Admin, record: SiteRecord): Site {
   const { state } = admin;
   const { id, name, addresses, quotaBytes, mayTakeOver } = record;
   const mirrors = mirrorNamesOf(state, id);
-  const offers = Object.entries(record.offers ?? {}).flatMap(([uuid, untilMs]) => {
+  const now = { clusterTimeMs: state.clusterTimeMs, wallTimeMs: admin.wallMs() };
+  const offers = Object.entries(record.offers ?? {}).flatMap(([uuid, offer]) => {
     const volume = volumeByUuid(state, uuid)?.name;
-    return volume && admin.wallMs() < untilMs ? { volume, until: timeOf(untilMs) } : [];
+    return volume && isOfferOpen(offer, now) ? { volume, until: timeOf(offer.untilMs) } : [];
   });
   const projects = [...(record.projects ?? [])];
   return { name, addresses: [...addresses], quotaBytes, mayTakeOver, projects, offers, mirrors };

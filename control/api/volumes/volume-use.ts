@@ -4,6 +4,7 @@ import { pauseFor } from "../../../brick/platform/pause.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllUsers, usersText } from "../../node/volume-users.ts";
 import { bricksText } from "../../state/counted-text.ts";
+import { orphansPerVolumeMax } from "../../state/volumes/deletion-commands.ts";
 import { Refusal } from "../admin/refusal.ts";
 
 /**
@@ -37,7 +38,7 @@ export async function checkUse(
   for (;;) {
     const { ports: all, unknown } = await askAllUsers(node.calls, node.control.state(), uuid);
     const ports = all.filter((port) => isAffected(initiatorNameOf(port)));
-    if (force || ports.length + unknown.length === 0) return ports;
+    if (force || ports.length + unknown.length === 0) return portsToRemember(ports);
     if (ports.length > 0) {
       const message = `${refusal}: ${usersText(ports)}; log out there first, or use --force`;
       throw new Refusal("conflict", message);
@@ -48,4 +49,13 @@ export async function checkUse(
     }
     await pauseFor(clock, askAgainMs);
   }
+}
+
+/** As many as the state remembers. The hosts take turns, so that none crowds out another. */
+function portsToRemember(ports: readonly string[]): string[] {
+  return [...Map.groupBy(ports, initiatorNameOf).values()]
+    .flatMap((ofHost) => ofHost.map((port, turn) => ({ port, turn })))
+    .sort((a, b) => a.turn - b.turn)
+    .slice(0, orphansPerVolumeMax)
+    .map(({ port }) => port);
 }

@@ -63,14 +63,16 @@ export const recentBackupDays = 7;
 
 /** The volumes that have no backup in any repository, or only an old one and no schedule. */
 export function unsavedVolumes(state: ClusterState) {
+  // A backup from the future was made under a wrong date, and may have any age.
+  const ageMs = (takenMs: number) => Math.abs(state.wallTimeMs - takenMs);
   const newestMs = new Map<string, number>();
   for (const { uuid, takenMs } of state.backedUp) {
-    newestMs.set(uuid, Math.max(takenMs, newestMs.get(uuid) ?? 0));
+    if (ageMs(takenMs) < ageMs(newestMs.get(uuid) ?? Infinity)) newestMs.set(uuid, takenMs);
   }
-  const recentFromMs = state.wallTimeMs - recentBackupDays * 24 * 3_600_000;
+  const recentMs = recentBackupDays * 24 * 3_600_000;
   const lacking = selectedVolumes(state, {})
     .map((volume) => ({ volume, takenMs: newestMs.get(volume.uuid) }))
-    .filter(({ takenMs }) => takenMs === undefined || takenMs < recentFromMs);
+    .filter(({ takenMs }) => takenMs === undefined || ageMs(takenMs) > recentMs);
   if (lacking.length === 0) return [];
   const scheduled = Map.groupBy(scheduledPairs(state).values(), ({ uuid }) => uuid);
   return lacking

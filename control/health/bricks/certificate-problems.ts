@@ -6,15 +6,19 @@ import type { Finding, HealthInput } from "../health-input.ts";
 /** The warning begins this long before the certificate expires. */
 export const certificateWarnMs = 30 * 24 * 3_600_000;
 
-/** Reports a dashboard certificate that is unreadable, expires soon, or lacks an address. */
+/** Reports a dashboard certificate that is unreadable, not valid for long, or lacks an address. */
 export function certificateProblems({ state, wallMs }: HealthInput): Finding[] {
   if (state.certificate === null) return [];
   const certificate = readCertificate(state.certificate.chain);
   const ends = certificate?.validToDate;
   const leftMs = ends === undefined ? 0 : ends.getTime() - wallMs;
-  if (leftMs > certificateWarnMs)
+  const begins = certificate?.validFromDate;
+  const isEarly = begins !== undefined && wallMs < begins.getTime();
+  if (!isEarly && leftMs > certificateWarnMs)
     return missingNames(certificate!, missingHosts(certificate!, state));
-  const when = `${leftMs > 0 ? "expires" : "expired"} on ${ends?.toISOString().slice(0, 10)}`;
+  const when = isEarly
+    ? `is not valid before ${begins.toISOString().slice(0, 10)}`
+    : `${leftMs > 0 ? "expires" : "expired"} on ${ends?.toISOString().slice(0, 10)}`;
   return [
     {
       code: "certificate_ends",

@@ -234,3 +234,11 @@ test("a volume has one schedule for each repository", () => {
   assert.equal(cluster.refused({ ...set, uuids: [red], rule: null }), "no_change");
   assert.equal(cluster.state.backupSchedules.length, 2);
 });
+
+test("a repository does not move to another service while a backup runs", () => {
+  const cluster = new BackupScene();
+  cluster.beginRun([Object.values(cluster.state.volumes)[0]!.uuid]);
+  const { id, address, region, rateBytes, brick, sealed } = cluster.state.repositories.offsite!;
+  const reach = { address, endpoint: "https://other.example", region, rateBytes, brick, sealed };
+  assert.equal(cluster.refused({ type: "changeRepository", id, ...reach }), "not_now");
+});

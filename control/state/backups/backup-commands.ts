@@ -15,6 +15,7 @@ import {
   type GivenUpRecord,
   type RepositoryRecord,
   repositoryById,
+  workKeyOf,
 } from "../../../brick/cluster/records/backups.ts";
 import { selectorText } from "../../../brick/cluster/records/selectors.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
@@ -83,7 +84,12 @@ export const backupCommands = {
   /** Records that the operator has retyped the recovery key, which shows that it was saved. */
   confirmRepository: plainCommand(confirmRepository, { id: clientId }),
   /** Replaces the repository's address, connection settings and credentials. */
-  changeRepository: plainCommand(changeRepository, { id: clientId, ...reach }),
+  changeRepository: plainCommand(changeRepository, {
+    id: clientId,
+    ...reach,
+    /** For a move: how many newest backups the new place lacks, and how many there are locked. */
+    found: z.object({ goneCount: counter, lockedCount: counter }).optional(),
+  }),
   /** Records that the repository was maintained, and how many of its backups are damaged. */
   noteRepository: plainCommand(noteRepository, { id: clientId, damagedCount: counter }),
   /** Removes the repository and its runs from the state. Its contents are not touched. */
@@ -209,7 +215,7 @@ function confirmRepository(state: ClusterState, { id }: CommandOf<"confirmReposi
 
 function changeRepository(
   state: ClusterState,
-  { type: _type, ...reach }: CommandOf<"changeRepository">,
+  { type: _type, found, ...reach }: CommandOf<"changeRepository">,
 ): Applied {
   const repository = repositoryById(state, reach.id);
   if (repository === undefined) return noRepository(state, reach.id);
@@ -222,11 +228,12 @@ function changeRepository(
   if (twin) return refused("taken", `${reach.address} is repository ${twin.name} already`);
   // The run would end at the old address, and count as a backup at the new one.
   const isRunning = Object.values(state.backupRuns).some((run) => run.repository === id);
-  if (isRunning && reach.address !== address) {
+  if (isRunning && workKeyOf(reach) !== workKeyOf(repository)) {
     const advice = `wait, or end it with \`endisk backup cancel --to ${name}\``;
     return refused("not_now", `a backup to ${address} is running; ${advice}`);
   }
-  return done(withRepository(state, { ...repository, ...reach }));
+  const damagedCount = Math.max(repository.damagedCount, found?.goneCount ?? 0);
+  return done(withRepository(state, { ...repository, ...reach, damagedCount }));
 }
 
 function noteRepository(

@@ -31,7 +31,7 @@ export function backupEvents(
       const { name, rateBytes } = repository;
       const rate = rateBytes === 0 ? "no limit" : `${sizeText(rateBytes)}/s at most`;
       const text = `repository ${name} has new credentials or another address, and ${rate}`;
-      return [onRepository(repository, "repository_changed", text)];
+      return [onRepository(repository, "repository_changed", text), ...moveWarnings(name, command)];
     }
     case "noteRepository": {
       const repository = repositoryById(after, command.id)!;
@@ -127,4 +127,18 @@ function onRepository(
   text: string,
 ): EventDraft {
   return { severity: "info", kind, subject: `repository ${name}`, text };
+}
+
+function moveWarnings(name: string, { found }: CommandOf<"changeRepository">): EventDraft[] {
+  const { goneCount = 0, lockedCount = 0 } = found ?? {};
+  const losses = [
+    goneCount > 0 &&
+      `lacks the newest backup of ${counted(goneCount, "volume")}: copy the rest before you delete the old place, and back up again`,
+    lockedCount > 0 &&
+      `has ${counted(lockedCount, "locked backup")}, but a copy loses Object Lock: renew that with \`endisk backup lock\` and a later time`,
+  ];
+  return losses.filter(Boolean).map((loss) => {
+    const text = `the new place of repository ${name} ${loss}`;
+    return { severity: "warning", kind: "protection_ended", subject: "cluster", text };
+  });
 }

@@ -11,6 +11,7 @@ import {
   type MirrorRecord,
   mirrorOf,
 } from "../../../brick/cluster/records/mirrors.ts";
+import { isOfferOpen } from "../../../brick/cluster/records/sites.ts";
 import { isTransferName } from "../../../brick/cluster/transfer-names.ts";
 import { withRollback } from "../snapshots/clone-commands.ts";
 import { snapshotsOf } from "../snapshots/snapshot-commands.ts";
@@ -96,8 +97,8 @@ export function offeredVolume(
   name = "",
 ): VolumeRecord | undefined {
   const volume = volumeNamed(state, name);
-  const untilMs = volume && state.sites[site]?.offers?.[volume.uuid];
-  return untilMs !== undefined && state.wallTimeMs < untilMs ? volume : undefined;
+  const offer = volume && state.sites[site]?.offers?.[volume.uuid];
+  return isOfferOpen(offer, state) ? volume : undefined;
 }
 
 export function isAtLossLimit(state: ClusterState, uuids: readonly string[]): boolean {

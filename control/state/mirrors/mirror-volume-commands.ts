@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { uuidsOf } from "../../../brick/cluster/records/mirrors.ts";
+import { isOfferOpen } from "../../../brick/cluster/records/sites.ts";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import {
@@ -52,12 +53,15 @@ function offerVolumes(state: ClusterState, command: CommandOf<"offerVolumes">): 
   const site = state.sites[command.site];
   if (site === undefined) return refuse(state, "unknown", "the site has been removed");
   const offers = Object.entries(site.offers ?? {}).filter(
-    ([uuid, untilMs]) => !uuids.includes(uuid) && state.wallTimeMs < untilMs,
+    ([uuid, offer]) => !uuids.includes(uuid) && isOfferOpen(offer, state),
   );
   for (const uuid of withdraw ? [] : uuids) {
     const fault = memberFault(state, uuid);
     if (fault !== null) return refuse(state, fault.code, `cannot make the offer: ${fault.message}`);
-    offers.push([uuid, state.wallTimeMs + offerMs]);
+    offers.push([
+      uuid,
+      { untilMs: state.wallTimeMs + offerMs, expiresMs: state.clusterTimeMs + offerMs },
+    ]);
   }
   return done(withSite(state, { ...site, offers: Object.fromEntries(offers) }));
 }
@@ -65,9 +69,17 @@ function offerVolumes(state: ClusterState, command: CommandOf<"offerVolumes">): 
 /** Returns why the volume cannot be the copy of the primary's, in words for that site. */
 export function adoptionObstacle(
   state: ClusterState,
-  { uuid, name, sizeBytes, keyDomain }: VolumeRecord,
-  wanted: { readonly sizeBytes: number; readonly isEncrypted: boolean },
+  { uuid, name, sizeBytes, keyDomain, project }: VolumeRecord,
+  wanted: {
+    readonly sizeBytes: number;
+    readonly isEncrypted: boolean;
+    readonly project?: string | undefined;
+  },
 ): string | null {
+  // A project chooses its volumes' names, and can read whatever a mirror writes into them.
+  if (project !== undefined && project !== wanted.project) {
+    return `its volume ${name} belongs to a project that the primary's is not in, which would get its data; take it out there with \`endisk volume move\``;
+  }
   if (sizeBytes > wanted.sizeBytes) {
     return `its volume ${name} has ${exactSizeText(sizeBytes)}, and the primary's only ${exactSizeText(wanted.sizeBytes)}; resize one of the two`;
   }
@@ -83,7 +95,7 @@ function adoptMirrorVolume(state: ClusterState, command: CommandOf<"adoptMirrorV
   const volume = mirror && offeredVolume(state, mirror.site, member.nameThere);
   if (!volume) return refuse(state, "stale", `volume ${member.nameThere} is not offered any more`);
   const why =
-    adoptionObstacle(state, volume, command) ??
+    adoptionObstacle(state, volume, { ...command, project: member.projectThere }) ??
     quotaFault(state, mirror, [{ ...member, sizeBytes }])?.message;
   if (why) return refuse(state, "not_now", why);
   const { uuid } = volume;

@@ -94,6 +94,17 @@ test("a change of access is refused only for the hosts that it would cut off", a
   assert.match(await refusal(deny, everyone), /used by \S+visitor \(1 session/);
 });
 
+test("thousands of sessions of one host do not hide that of another", async () => {
+  const { cluster, world, operator, order, refusal } = await begin();
+  const grant = await world.complete(operator.access());
+  const port = `${grant.to},i,0x01`;
+  const crowd = Array.from({ length: 2500 }, (_, at) => `iqn.1990-01.example:crowd,i,0x${at}`);
+  cluster.node(1).usersOf = () => [...crowd, port];
+  assert.match(await refusal("POST /v1/volumes/{name}/deny", grant), /is used by .*\(1 session/);
+  await order("POST /v1/volumes/{name}/delete", { name: grant.name, force: true });
+  assert.ok(cluster.state.orphans.some(({ initiatorPort }) => initiatorPort === port));
+});
+
 /** Two of these never share a name: it is a number, a random id, or refused when it is taken. */
 const uniquelyNamed =
   /^(?:bricks|jobs|credentials|hosts|projects|users|api-tokens|repositories|sites|mirrors|receivers)$/;

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type BackupStore, StoreError } from "../../../brick/backup/store/backup-store.ts";
+import {
+  type BackupStore,
+  type FoundObject,
+  StoreError,
+} from "../../../brick/backup/store/backup-store.ts";
 import { keyFor } from "../../../brick/backup/store/repository-key.ts";
 import { ServerLink } from "../../../brick/backup/store/server-link.ts";
 import { ServersStore } from "../../../brick/backup/store/servers-store.ts";
@@ -10,16 +14,19 @@ import { LocalWorker } from "../../../brick/backup/worker/local-worker.ts";
 import type { Clock } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { warningsIn } from "../../../control/api/client/api-call.ts";
+import { timeOf } from "../../../control/api/resources/fields.ts";
 import { pendingRestore } from "../../../tools/endisk/commands/wait-for-job.ts";
 import { KnownDisk } from "../engine/known-disk.ts";
 import { seedDefault } from "../engine/sim-bricks.ts";
 import { SimMachineClock } from "../platform/sim-clock.ts";
-import { SimCluster, someSeeds, volumeName } from "../sim-cluster.ts";
+import { SimCluster, type SimClusterOptions, someSeeds, volumeName } from "../sim-cluster.ts";
 import { apiAt, resultOf } from "../testing/sim-api.ts";
 
 /** Whole clusters, with the real backup code, whose stores are hostile, full or hanging. */
 
 const second = 1000;
+const day = 86_400 * second;
 const grainCount = 12;
 const secret = "a line that only the host may read\n";
 /** Files of somebody else, under names that look like END's. */
@@ -39,10 +46,17 @@ async function begin(
   addresses: readonly string[],
   seed = seedDefault,
   encrypt = true,
+  size: SimClusterOptions = {},
 ): Promise<Site> {
   const prng = new Prng(seed);
   const worker = (): LocalWorker => workerFor(stores, clock, prng);
-  const cluster = new SimCluster({ seed, volumeBytes: 32 * MiB, encrypt, backupWorker: worker });
+  const cluster = new SimCluster({
+    seed,
+    volumeBytes: 32 * MiB,
+    encrypt,
+    backupWorker: worker,
+    ...size,
+  });
   const owner = { brick: 0, alive: true, frozenUntilMs: 0, failed: assert.ifError };
   const clock = new SimMachineClock(cluster.world.clock, 0).of(owner);
   const stores = [0, 1, 2, 3].map(() => new HostileStore(clock, prng.fork()));
@@ -464,4 +478,91 @@ test("a restore from a damaged repository completes when that moves to a sound c
   await cluster.api("POST /v1/repositories", { name: "r0", address: "/srv/1", key });
   await new KnownDisk(cluster, "old").read(0, grainCount * grainBytes);
   await cluster.until(() => cluster.state.volumes.old!.restore === undefined);
+});
+
+/** Makes one backup to /srv/0, and copies the repository to /srv/1. */
+async function beginCopied(encrypt = true) {
+  const site = await begin(["/srv/0"], seedDefault, encrypt, { bricks: 2, shardCount: 1 });
+  const { cluster } = site;
+  const [store, copy] = [site.stores[0]!, site.stores[1]!];
+  await cluster.api("POST /v1/volumes/{name}/label", { name: volumeName, set: { tier: "gold" } });
+  await write(site);
+  await backUp(site);
+  const copyAll = () => {
+    for (const [name, object] of store.objects)
+      copy.objects.set(name, { ...object, lockedUntilMs: 0 });
+  };
+  copyAll();
+  const list = async () => (await cluster.api("GET /v1/backups", { repository: "r0" })).items;
+  const key = cluster.node(1).backups.keys.accessTo(cluster.state.repositories.r0!)!.identity;
+  const move = () => cluster.ask("POST /v1/repositories", { name: "r0", address: "/srv/1", key });
+  const first = { repository: "r0", backup: (await list())[0]!.id };
+  return { ...site, store, copyAll, list, move, first };
+}
+
+test("a move to an old copy of a repository names the backups and locks that stay behind", async () => {
+  const site = await beginCopied();
+  const { api, state } = site.cluster;
+  await api("POST /v1/backups/{backup}/lock", {
+    ...site.first,
+    until: timeOf(state.wallTimeMs + day),
+  });
+  site.copyAll();
+  const before = await api("GET /v1/backup-status");
+  await write(site);
+  await backUp(site);
+  const warnings = warningsIn(await site.move()).join("\n");
+  assert.deepEqual(await api("GET /v1/backup-status"), before);
+  assert.match(warnings, /lacks the newest backup of 1 volume.*\n.*1 locked backup/);
+  assert.match(await problemsOf(site), /1 backup in repository r0 .* gone/);
+  assert.ok(await backUp(site));
+  assert.deepEqual(await restoreAll(site), { restored: 2, failed: 0 });
+});
+
+test("a store that a repository has left holds up none of its work, and judges no backup", async () => {
+  const site = await beginCopied();
+  const { cluster, store } = site;
+  // It answers the probes, so it never counts as hanging.
+  const [get, thawed] = [store.get.bind(store), Promise.withResolvers<FoundObject>()];
+  store.get = (name, range) => (name.startsWith("backups/") ? thawed.promise : get(name, range));
+  assert.equal(await backUp(site, "r0", 2 * second), false);
+  await cluster.api("POST /v1/backups/cancel", { repository: "r0" });
+  const { work } = cluster.node(1).backups;
+  const old = cluster.state.repositories.r0!;
+  void work.ask(old, { name: "list" });
+  for (let count = 0; count < 8; count += 1) void work.ask(old, { name: "verify", share: 1 });
+  await cluster.run(second);
+  const moved = await site.move();
+  assert.ok(moved.ok, JSON.stringify(moved));
+  assert.deepEqual(warningsIn(moved), []);
+  assert.ok(await backUp(site));
+  assert.equal((await site.list()).length, 2);
+  thawed.resolve({ bytes: Buffer.alloc(99), sizeBytes: 99 });
+  await cluster.run(second);
+  assert.equal(cluster.state.repositories.r0!.damagedCount, 0);
+});
+
+test("a store's wrong date does not make a restore lock its backup for centuries", async () => {
+  const site = await beginCopied();
+  const list = site.store.list.bind(site.store);
+  site.store.list = async function* (prefix) {
+    for await (const object of list(prefix)) yield { ...object, storedMs: Date.UTC(9000) };
+  };
+  await restoreAll(site);
+  const lockedMs = Date.parse((await site.list())[0]!.lockedUntil!) - site.cluster.state.wallTimeMs;
+  assert.ok(lockedMs > 3 * day && lockedMs < 40 * day, `${lockedMs / day} days`);
+});
+
+test("a store cannot choose the labels of a restored volume, even without encryption", async () => {
+  const { cluster, store, first, list } = await beginCopied(false);
+  const [, { bytes }] = [...store.objects].find(([name]) => name.startsWith("backups/"))!;
+  bytes.write("lead", bytes.indexOf("gold"));
+  assert.deepEqual(
+    (await list()).map(({ labels }) => labels),
+    [undefined],
+  );
+  assert.match(
+    await cluster.refusal("POST /v1/backups/{backup}/restore", { ...first, as: "back" }),
+    /damaged/,
+  );
 });

@@ -18,7 +18,9 @@ import { siteOfferMessage } from "../../../control/site/site-messages.ts";
 import { eventsMax } from "../../../control/state/events.ts";
 import { limits } from "../../../control/state/limits/limits.ts";
 import { identityFault } from "../../../control/state/mirrors/mirror-commands.ts";
-import { MirrorScene } from "./testing/mirror-scene.ts";
+import { checkState } from "../../../control/state/testing/check-state.ts";
+import { sized } from "../../tiers/run-size.ts";
+import { MirrorScene, small } from "./testing/mirror-scene.ts";
 import { type SimSite, TwoSites } from "./testing/two-sites.ts";
 
 /** A paired site sends only well-formed messages here, but tries to get more than is its due. */
@@ -228,4 +230,80 @@ test("a clock that is set back does not hide the lag", async () => {
   for (const brick of bricks) world.machine(brick).clock.wallSkewMs = -86_400_000;
   await sites.run(100_000);
   assert.ok((await show()).lagSeconds! >= 90);
+});
+
+/** Two small sites, and a way to make a volume in oslo that is offered to bern. */
+async function beginOffering() {
+  const sites = await TwoSites.begin(small);
+  await sites.pair();
+  const { bern, oslo } = sites;
+  await oslo.call("POST /v1/projects", { name: "lab" });
+  const offer = async (name: string, project?: string) => {
+    await oslo.createVolume(name, { sizeBytes: 8 * MiB });
+    await oslo.write(name, 0, Buffer.alloc(512, "ours"));
+    await oslo.call("POST /v1/volumes/{name}/move", { name, project });
+    await oslo.call("POST /v1/sites/{name}/offer", { name: "bern", volumes: [name] });
+    return newMirror(bern, name, { copies: 1 });
+  };
+  return { sites, bern, oslo, offer, say: (asked: Greeting) => sites.complete(greet(bern, asked)) };
+}
+
+test("whatever a site claims after an adoption, the volume's own data stay and the offer is used", async () => {
+  const { sites, bern, oslo, offer, say } = await beginOffering();
+  const lies = [
+    {},
+    { sizeBytes: MiB },
+    { id: bern.newId() },
+    { id: bern.newId(), name: "other" },
+    { project: "lab" },
+  ];
+  for (const [at, lie] of lies.slice(sized({ gate: -1, release: 0 })).entries()) {
+    for (const claimsEnd of [false, true]) {
+      const name = `v${at}-${claimsEnd}`;
+      const asked = await offer(name);
+      const session = (await say(asked)) as MirrorSession;
+      const header = { kind: "write", member: 0, offset: 0, lengthBytes: 512, after: 0 } as const;
+      if (claimsEnd) sendChain(session, 1);
+      else
+        sendLinkMessage(session.send, "data", [0], [encodeRecord(header, [Buffer.alloc(512, 1)])]);
+      await sites.run(500);
+      await say({ ...asked, session: [1, 2], volumes: [{ ...asked.volumes[0]!, ...lie }] });
+      await say({ ask: "release", id: asked.id, term: 1 });
+      checkState(oslo.state);
+      const [kept] = (await oslo.call("GET /v1/snapshots", { volume: name })).items;
+      assert.equal((await oslo.readSnapshot(kept!.id, name, [0])).toString("utf8", 0, 4), "ours");
+      assert.equal((await oslo.read(name, 0, 512))[0], claimsEnd ? 1 : "o".charCodeAt(0), name);
+      assert.equal(oslo.state.volumes[name]!.project, undefined);
+      assert.match(String(await say(asked)), /has a volume .* already/);
+    }
+  }
+});
+
+test("a tenant does not get another's data by giving its offered volume that name", async () => {
+  const { bern, oslo, offer, say } = await beginOffering();
+  await offer("scratch", "lab");
+  await oslo.cluster
+    .operatorOf("lab")
+    .api("POST /v1/volumes/{name}/rename", { name: "scratch", to: "payroll" });
+  for (const project of [undefined, "office"]) {
+    assert.match(
+      String(await say(newMirror(bern, "payroll", { project }))),
+      /belongs to a project/,
+    );
+  }
+  assert.equal(typeof (await say(newMirror(bern, "payroll", { project: "lab" }))), "object");
+});
+
+test("an offer ends after a day, although the date was ahead when it was made", async () => {
+  const { sites, oslo, offer, say } = await beginOffering();
+  const dayMs = 86_400_000;
+  oslo.cluster.stepWallClocks(365 * dayMs);
+  const asked = await offer("own");
+  oslo.cluster.stepWallClocks(-365 * dayMs);
+  const { clock } = oslo.cluster.world.machine(1);
+  const { nowMs } = clock;
+  clock.nowMs = () => nowMs.call(clock) + dayMs;
+  await sites.run(20_000);
+  assert.match(String(await say(asked)), /has a volume own already/);
+  assert.deepEqual((await oslo.call("GET /v1/sites")).items[0]!.offers, []);
 });

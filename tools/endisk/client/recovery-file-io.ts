@@ -1,8 +1,8 @@
-import { closeSync, fsyncSync, openSync, unlinkSync, writeFileSync } from "node:fs";
 import { parseRecoveryFile, recoveryKeyIn } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
 import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
+import { NewFile } from "../../linux/held-name-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 
@@ -51,13 +51,11 @@ function readKeyFile(option: string, path: string): string {
 
 /** An empty file, created in advance, to which a recovery file will be written. */
 export class NewRecoveryFile {
-  readonly #path: string;
-  readonly #file: number;
+  readonly #file: NewFile;
 
   constructor(path: string) {
-    this.#path = path;
     try {
-      this.#file = openSync(path, "wx", 0o600);
+      this.#file = new NewFile(path);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
       throw new CommandError(
@@ -70,19 +68,15 @@ export class NewRecoveryFile {
   /** Returns false, and deletes the file, if the file system is full. */
   write(recoveryFile: string): boolean {
     try {
-      writeFileSync(this.#file, recoveryFile);
-      fsyncSync(this.#file);
-      closeSync(this.#file);
+      this.#file.write(recoveryFile);
       return true;
     } catch (error) {
       sayNote(`the recovery file could not be written: ${(error as Error).message}`);
-      this.remove();
       return false;
     }
   }
 
   remove(): void {
-    closeSync(this.#file);
-    unlinkSync(this.#path);
+    this.#file.remove();
   }
 }

@@ -1,5 +1,4 @@
 import { randomBytes } from "node:crypto";
-import { statSync } from "node:fs";
 import { chooseBackup } from "../../../brick/backup/backup-choice.ts";
 import { BackupReader } from "../../../brick/backup/backup-reader.ts";
 import { backupsFolder } from "../../../brick/backup/backup-record.ts";
@@ -14,9 +13,8 @@ import {
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
-import { checkDestination, writeDisk } from "../transfer/destination-io.ts";
+import { checkDestination, refuseOwnInput, writeDisk } from "../transfer/destination-io.ts";
 import type { Destination } from "../transfer/destination-options.ts";
 import type { RawTarget } from "../transfer/raw-target-io.ts";
 
@@ -76,11 +74,12 @@ export function restoreToFile(
 }
 
 /** Rejects unless a restore may write there. */
-export async function checkTarget(to: Destination, recoveryFile: string): Promise<void> {
-  const target = statSync(to.file, { throwIfNoEntry: false });
-  const { dev, ino } = statSync(recoveryFile);
-  if (target !== undefined && target.dev === dev && target.ino === ino) {
-    throw new UsageError(`--to ${to.file} is the recovery file: choose another name`);
-  }
+export async function checkTarget(
+  to: Destination,
+  recoveryFile: string,
+  address: string,
+): Promise<void> {
+  refuseOwnInput(to, recoveryFile, "the recovery file");
+  if (address.startsWith("/")) refuseOwnInput(to, address, "a part of the repository");
   await checkDestination(to);
 }

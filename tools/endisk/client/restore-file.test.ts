@@ -11,10 +11,11 @@ test("a restore overwrites a file only if told to, and never the recovery file",
   const at = (name: string) => join(folder, name);
   for (const name of ["key", "old.img"]) writeFileSync(at(name), "");
   symlinkSync(at("key"), at("link"));
-  const check = (name: string, overwrite: boolean) =>
-    checkTarget({ file: at(name), format: "raw", overwrite }, at("key"));
+  const check = (name: string, overwrite: boolean, address = at("old")) =>
+    checkTarget({ file: at(name), format: "raw", overwrite }, at("key"), address);
   await check("new.img", false);
   await check("old.img", true);
   await assert.rejects(check("old.img", false), /give --overwrite/);
   await assert.rejects(check("link", true), /is the recovery file/);
+  await assert.rejects(check("old.img", true, folder), /is a part of the repository/);
 });

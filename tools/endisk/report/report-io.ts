@@ -2,6 +2,7 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { CommandError, exitCode } from "../../exit-codes.ts";
+import { NewFile } from "../../linux/held-name-io.ts";
 import { outputOf, runProgram } from "../../linux/run-program-io.ts";
 import type { ClusterOptions } from "../client/find-cluster-io.ts";
 import { withoutSecrets } from "./redaction.ts";
@@ -49,11 +50,8 @@ export async function writeReport(file: string, options: ClusterOptions): Promis
 }
 
 async function pack(texts: ReadonlyMap<string, string>, path: string): Promise<void> {
-  // It is opened only once, because the owner of its folder could replace it by a link.
-  const output = fs.openSync(path, "wx", 0o600);
-  let scratch: string | undefined;
+  const scratch = fs.mkdtempSync(join(tmpdir(), "endisk-report-"));
   try {
-    scratch = fs.mkdtempSync(join(tmpdir(), "endisk-report-"));
     for (const [name, text] of texts) {
       const file = join(scratch, topFolder, name);
       fs.mkdirSync(dirname(file), { recursive: true });
@@ -61,12 +59,9 @@ async function pack(texts: ReadonlyMap<string, string>, path: string): Promise<v
     }
     const archive = join(scratch, "archive");
     await outputOf(runProgram, "tar", ["-czf", archive, "-C", scratch, topFolder]);
-    fs.writeFileSync(output, fs.readFileSync(archive));
-  } catch (error) {
-    fs.rmSync(path);
-    throw error;
+    const packed = fs.readFileSync(archive);
+    new NewFile(path).write(packed);
   } finally {
-    fs.closeSync(output);
-    if (scratch !== undefined) fs.rmSync(scratch, { recursive: true });
+    fs.rmSync(scratch, { recursive: true });
   }
 }

@@ -7,7 +7,7 @@ import { startPortal } from "../../../iscsi/portal.ts";
 import { exitCode } from "../../exit-codes.ts";
 import { sayLine, sayNote } from "../command-line/output-io.ts";
 import { masterKeyOf } from "../server/master-key-io.ts";
-import { checkDestination, writeDisk } from "../transfer/destination-io.ts";
+import { checkDestination, refuseOwnInput, writeDisk } from "../transfer/destination-io.ts";
 import type { Destination } from "../transfer/destination-options.ts";
 import type { RawTarget } from "../transfer/raw-target-io.ts";
 import { writeVolume } from "./image-file-io.ts";
@@ -59,6 +59,7 @@ export async function rescue(
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => onStop());
   const target = wish?.target;
   if (target !== undefined && "to" in target) {
+    for (const key of masterKeyFiles) refuseOwnInput(target.to, key, "the master key file");
     await checkDestination(target.to);
     if (target.to.file !== "-") requireOutside(dirname(target.to.file), data, "--to");
   }

@@ -4,10 +4,13 @@ import { basename, dirname, resolve } from "node:path";
 import { layoutBytes, layoutFaults, layoutOf } from "../../../brick/logical-unit/disk-layout.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import { refusePlantedLinks } from "../../../brick/platform/linux/foreign-names-io.ts";
+import { secretFileName } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { syncFolder } from "../../linux/durable-files-io.ts";
+import { HeldName } from "../../linux/held-name-io.ts";
 import { failureOf } from "../command-line/failure.ts";
 import { UsageError } from "../command-line/options.ts";
+import { masterKeyFileName } from "../server/master-key-io.ts";
 import { copyChecked } from "./checked-copy-io.ts";
 import type { Destination } from "./destination-options.ts";
 import { driverOf } from "./image-checks.ts";
@@ -52,10 +55,25 @@ export async function checkDestination({ file, format, overwrite }: Destination)
   if (format !== "raw") await requireQemuImg();
   if (kind === "new") checkFolderOf(file);
   if (kind === "new" || kind === "stream") return kind;
+  if ([secretFileName, masterKeyFileName].includes(basename(file))) {
+    refuseExisting(file, "it may be a key of a brick; choose another name");
+  }
   if (!overwrite)
     refuseExisting(file, "choose another name, or give --overwrite to lose what is in it");
   await (await openUnused(file, "write")).file.close();
   return kind;
+}
+
+/** Throws a UsageError if the destination is the file `input` under any name, or a file in it. */
+export function refuseOwnInput({ file }: Destination, input: string, what: string): void {
+  const [target, source] = [file, input].map((path) =>
+    fs.statSync(path, { throwIfNoEntry: false }),
+  );
+  if (file === "-" || !target?.isFile() || source === undefined) return;
+  const isInput = source.isDirectory()
+    ? fs.realpathSync(file).startsWith(`${fs.realpathSync(input)}/`)
+    : target.dev === source.dev && target.ino === source.ino;
+  if (isInput) throw new UsageError(`--to ${file} is ${what}: choose another name`);
 }
 
 /**
@@ -69,8 +87,9 @@ export async function writeDisk(deps: Deps, disk: OutgoingDisk, to: Destination)
   try {
     if (kind === "stream") await writeStream(disk, to.file);
     else if (kind === "device") await writeDevice(deps, disk, to.file);
-    else if (isResumable) await writeInPlace(disk, to.file, kind === "new");
-    else await writeImage(deps, disk, to);
+    else if (!isResumable)
+      await inHeldFolder(to, (file) => writeImage(deps, disk, { ...to, file }));
+    else await inHeldFolder(to, (file) => writeInPlace(disk, file, kind === "new"));
   } catch (error) {
     // The system's error for an open file does not name it.
     const { code, syscall = "" } = error as NodeJS.ErrnoException;
@@ -117,9 +136,30 @@ function kindOf(path: string): Kind {
   return "file";
 }
 
+/** Gives `write` a path to the destination that no other user can redirect. */
+async function inHeldFolder({ file }: Destination, write: (path: string) => Promise<void>) {
+  using folder = new HeldName(dirname(file));
+  await write(`${folder.path}/${basename(file)}`).catch((error: unknown) => {
+    throw folder.explain(error);
+  });
+}
+
+function replaced(path: string): CommandError {
+  const message = `${path} was replaced after its check: choose a folder that only you can change`;
+  return new CommandError(exitCode.conflict, message);
+}
+
 async function writeStream(disk: OutgoingDisk, path: string): Promise<void> {
   if (path === "-") return disk.writeRaw(streamTarget(process.stdout));
-  const file = await fs.promises.open(path, fs.constants.O_WRONLY);
+  using held = new HeldName(path);
+  const found = fs.statSync(held.path);
+  // A shell's pipe has no name that anybody could have planted.
+  const isOurs =
+    [0, process.getuid?.()].includes(found.uid) || fs.readlinkSync(held.path).startsWith("pipe:");
+  if (!found.isCharacterDevice() && !(found.isFIFO() && isOurs)) throw replaced(path);
+  const file = await fs.promises.open(held.path, fs.constants.O_WRONLY).catch((error: unknown) => {
+    throw held.explain(error);
+  });
   // Each write reports its own error.
   const stream = file.createWriteStream().on("error", () => {});
   await disk.writeRaw(streamTarget(stream)).finally(() => stream.destroy());
@@ -128,6 +168,7 @@ async function writeStream(disk: OutgoingDisk, path: string): Promise<void> {
 async function writeDevice(deps: Deps, disk: OutgoingDisk, path: string): Promise<void> {
   await using device = await openUnused(path, "write");
   const { file, sizeBytes, sectorBytes } = device;
+  if (!(await file.stat()).isBlockDevice()) throw replaced(path);
   if (sizeBytes < disk.sizeBytes) {
     const [has, needs] = [sizeBytes, disk.sizeBytes].map(exactSizeText);
     const message = `${path} has ${has}, and the volume ${needs}: choose a larger disk, or a file`;

@@ -127,7 +127,7 @@ async function restoreFile(backup: string, file: string, options: RestoreOptions
   // Imported on demand, so that other commands do not load this code.
   const { checkTarget, restoreToFile } = await import("../../client/restore-file-io.ts");
   const to = destinationOf(file, options);
-  await checkTarget(to, options.recoveryFile!);
+  await checkTarget(to, options.recoveryFile!, access.address);
   // An exit removes an unfinished image, which death by a signal would leave.
   for (const signal of ["SIGINT", "SIGTERM"])
     process.on(signal, () => process.exit(exitCode.failed));

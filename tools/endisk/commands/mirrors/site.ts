@@ -2,11 +2,11 @@ import { existsSync, readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../../brick/rpc/address.ts";
-import { writePrivateFile } from "../../../../control/api/api-secret-io.ts";
 import type { Site } from "../../../../control/api/sites/site-routes.ts";
 import { isLoopback } from "../../../../control/state/hosts/access.ts";
 import { projectName, siteName, volumeName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { NewFile } from "../../../linux/held-name-io.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { withExamples } from "../../command-line/help.ts";
 import {
@@ -78,7 +78,7 @@ async function writeToken(options: TokenOptions): Promise<void> {
     sayNote("the site ports are on loopback, so only a cluster on this machine can pair");
   }
   if (out === "-") return print(options, { token, ...about }, () => token);
-  writePrivateFile(out, `${token}\n`);
+  new NewFile(out).write(`${token}\n`);
   const made = `${out} pairs one site, until ${timeText(about.validUntil)}.`;
   const next = `Keep it secret, copy it to the other site, and run there:\n  endisk site add NAME --token-file ${out}`;
   print(options, about, () => `${made} ${next}`);
