@@ -124,6 +124,33 @@ export const restoreMutants: readonly Mutant[] = [
         "a backup that its store has dropped is reported, and is no longer the last good one",
     },
   ]),
+  ...inFile("test/sim/backups/restore.test.ts", [
+    {
+      name: "salvage: a new gateway forgets the damage",
+      file: "brick/volume/restore/volume-restore.ts",
+      text: "(damage?.ranges)",
+      instead: "()",
+      scenario:
+        "scattered damage outlasts a power cut, and costs only the grains that stay damaged",
+    },
+    {
+      name: "salvage: restored data are marked as lost",
+      file: "brick/volume/restore/volume-restore.ts",
+      text: "!lacking.isStored(grain)",
+      instead: "grain >= 0",
+      scenario:
+        "scattered damage outlasts a power cut, and costs only the grains that stay damaged",
+    },
+  ]),
+  ...inFile("brick/backup/backup-reader.test.ts", [
+    {
+      name: "salvage: grains below a damaged page are zeros",
+      file: "brick/backup/backup-reader.ts",
+      text: "new Array(fanOut).fill(unknownEntry)",
+      instead: "[]",
+      scenario: "a damaged inner page costs only the grains below it, and only until it is back",
+    },
+  ]),
   ...inFile("test/sim/api/fit.test.ts", [
     {
       name: "salvage: a pause counts as an error",
@@ -131,6 +158,15 @@ export const restoreMutants: readonly Mutant[] = [
       text: 'isIdle ? ""',
       instead: 'isIdle ? "it waits until its data are coded"',
       scenario: "a restore that fits only coded waits for its conversion, and fills no brick",
+    },
+  ]),
+  ...inFile("test/sim/verbs/verb-crash.test.ts", [
+    {
+      name: "salvage: a moved repository keeps its address",
+      file: "control/state/backups/backup-commands.ts",
+      text: "...repository, ...reach,",
+      instead: "...repository, ...reach, address,",
+      scenario: "after a power cut, a moved repository works at its old or its new address",
     },
   ]),
   ...inFile("brick/volume/restore/grains-here.test.ts", [
