@@ -40,6 +40,8 @@ export interface BrickHealth {
    * Absent if there are none, and "any" if there are more than `deferredBranchesMax`.
    */
   readonly deferredBranches?: readonly number[] | "any" | undefined;
+  /** Present once none of those shards has a chunk left to move for this `balanceGoal`. */
+  readonly balanced?: { readonly goal: string; readonly shardCount: number } | undefined;
   /** The number of encrypted volumes whose keys the brick lacks. */
   readonly keysLacking: number;
   /** Bricks that are up but not directly reachable from this one (rpc/relay.ts). Sorted. */

@@ -203,6 +203,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
       corruptChunks: store.counters.corruptChunks,
       repairPending: started?.services.repair.restoringShards() ?? 0,
       ...started?.services.repair.deferredRaises(),
+      ...started?.services.repair.balanceReport(),
       keysLacking: started?.services.keys.lackingLong ?? 0,
       brokenLinks: relay.brokenLinks().slice(0, brokenLinksMax),
       isStarved: loopDelay.isStarved,

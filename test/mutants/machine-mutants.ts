@@ -172,4 +172,27 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "fragments that share a rack are placed and rebuilt on different machines",
     },
   ]),
+  ...inFile("test/sim/upkeep/balance.test.ts", [
+    {
+      name: "rebalancing: it ends only at the fair share",
+      file: "control/state/bricks/growth.ts",
+      text: "(isAllMoved(state) &&",
+      instead: "(false &&",
+      scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",
+    },
+    {
+      name: "rebalancing: it ends while a brick is down",
+      file: "control/state/bricks/growth.ts",
+      text: " && awayBricks(state).length === 0",
+      instead: "",
+      scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",
+    },
+    {
+      name: "rebalancing: it forgets the chunks of a brick that was down",
+      file: "brick/upkeep/repair/balance-plan.ts",
+      text: "isLasting(brick) && !isReachable(brick)",
+      instead: "!brick",
+      scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",
+    },
+  ]),
 ];

@@ -1,10 +1,11 @@
+import { chunkKey } from "../../chunk/key.ts";
 import {
   brickOf,
   type ClusterState,
   isReachable,
   usedShareOf,
 } from "../../cluster/cluster-state.ts";
-import { domainCount, domainsOf } from "../../cluster/placement/failure-domain.ts";
+import { domainCount, domainsOf, isLasting } from "../../cluster/placement/failure-domain.ts";
 import { lastingPlacement } from "../../cluster/placement/placement.ts";
 import { compare, type Redundancy } from "../../cluster/placement/redundancy.ts";
 import type { Extent } from "../../map/table/grain.ts";
@@ -19,6 +20,20 @@ export function rebalancingBricks(state: ClusterState): string {
     .filter(({ number }) => isRebalancing(state, number))
     .map(({ number }) => number)
     .join(",");
+}
+
+/** The bricks that are expected back. A pass leaves their chunks where they are. */
+export function awayBricks(state: ClusterState): BrickNumber[] {
+  return Object.values(state.bricks)
+    .filter((brick) => isLasting(brick) && !isReachable(brick))
+    .map(({ number }) => number);
+}
+
+/** A fingerprint of what a pass of rebalancing depends on. Null if no brick is being filled. */
+export function balanceGoal(state: ClusterState): string | null {
+  const targets = rebalancingBricks(state);
+  if (targets === "") return null;
+  return chunkKey(Buffer.from(`${targets} without ${awayBricks(state)}`)).toString("hex", 0, 8);
 }
 
 function isRebalancing(state: ClusterState, number: BrickNumber): boolean {

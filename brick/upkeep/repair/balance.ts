@@ -1,11 +1,13 @@
+import type { BrickHealth } from "../../cluster/brick-reports.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
+import type { MapService } from "../../map/map-service.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
-import { planMoves, rebalancingBricks } from "./balance-plan.ts";
+import { balanceGoal, planMoves } from "./balance-plan.ts";
 import type { ChunkMover, Move } from "./chunk-mover.ts";
 import { extentsByChunk } from "./repair-plan.ts";
 
@@ -16,6 +18,7 @@ const retryMs = 30_000;
 
 interface BalanceDeps {
   readonly platform: Platform;
+  readonly map: MapService;
   readonly mover: ChunkMover;
   readonly state: () => ClusterState;
   readonly walk: MapWalk;
@@ -26,11 +29,14 @@ interface BalanceDeps {
   moved(bytes: number): void;
 }
 
-/** Rebalancing: moves chunks of this primary's shards to newly added bricks. */
-export function addBalance(deps: BalanceDeps): void {
-  deps.walk.add("rebalance", {
+/**
+ * Rebalancing: moves chunks of this primary's shards to newly added bricks. Returns a function that
+ * reports whether nothing is left to move.
+ */
+export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced"> {
+  const walkOf = deps.walk.add("rebalance", {
     newWalk: () => new ShardWalk(),
-    goalOf: () => rebalancingBricks(deps.state()) || null,
+    goalOf: () => balanceGoal(deps.state()),
     mayRun: (_replica, walk) => walk.isDue(deps.platform.clock.nowMs()) && mayMove(deps),
     visit: (page) =>
       deps.mover.move(page, movesIn(deps, page.entries), {
@@ -43,6 +49,11 @@ export function addBalance(deps: BalanceDeps): void {
         },
       }),
   });
+  return () => {
+    const walks = deps.map.led().map((replica) => walkOf(replica));
+    const isOver = walks.length > 0 && walks.every((walk) => walk?.isOver);
+    return isOver ? { balanced: { goal: walks[0]!.goal, shardCount: walks.length } } : {};
+  };
 }
 
 function mayMove({ state, share, isInOrder }: BalanceDeps): boolean {

@@ -98,6 +98,7 @@ interface RepairDeps {
 export class Repair {
   readonly counters: RepairCounters = { repairBytes: 0, rebalanceBytes: 0 };
   readonly mover: ChunkMover;
+  readonly balanceReport: () => Pick<BrickHealth, "balanced">;
   readonly #deps: RepairDeps;
   readonly #service: CopyService;
   readonly #walkOf: WalkOf<RepairWalk>;
@@ -139,7 +140,7 @@ export class Repair {
       },
       visit: (page) => this.#visit("raise", page),
     });
-    addBalance({
+    this.balanceReport = addBalance({
       ...deps,
       mover: this.mover,
       wantedOf: (entry) => this.#wantedOf(entry),

@@ -46,6 +46,11 @@ export class ShardWalk {
     return this.isRunning || this.#dueMs <= nowMs;
   }
 
+  /** Whether a pass has ended for this goal, and no other has been asked for. */
+  get isOver(): boolean {
+    return !this.isRunning && this.#dueMs === Number.POSITIVE_INFINITY;
+  }
+
   /** Called before the first record of a pass is read. */
   begin(_nowMs: number): void {
     this.isRunning = true;

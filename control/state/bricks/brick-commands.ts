@@ -81,13 +81,12 @@ export const spacePressure = z.object({
 });
 
 /** A brick's health since its start. */
+/** `BrickHealth` explains the fields. */
 export const brickHealth = z.object({
-  /** The number of corrupt chunks that the brick has found. */
   corruptChunks: counter,
-  /** The number of shards that the brick leads in which lost copies are still to be rebuilt. */
   repairPending: counter,
   deferredBranches: branchList.or(z.literal("any")).optional(),
-  /** The number of encrypted volumes whose keys the brick lacks. */
+  balanced: z.object({ goal: z.string().max(16), shardCount: counter }).optional(),
   keysLacking: counter,
   brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),
   isStarved: z.boolean(),

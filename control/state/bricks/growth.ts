@@ -5,6 +5,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { isBelowShare, strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
+import { awayBricks, balanceGoal } from "../../../brick/upkeep/repair/balance-plan.ts";
 
 /**
  * Decides which bricks are rebalanced. A brick is `rebalancing` if it starts emptier than the
@@ -45,10 +46,24 @@ export function withSpareUsed(state: ClusterState, spare: BrickRecord): ClusterS
   return { ...state, bricks: { ...state.bricks, [used.number]: used } };
 }
 
-/** The rebalancing targets that need no more data, because they are balanced or full. */
+/**
+ * The rebalancing targets that get no more data: they are balanced or full, or no chunk is left to
+ * move. Pins, codes and a brick's own size can all keep it below the others' share for good.
+ */
 export function rebalancedBricks(state: ClusterState): BrickRecord[] {
+  const isOver = (brick: BrickRecord) =>
+    !isBelowShare(state, brick) ||
+    // A stranded brick would only begin again.
+    (isAllMoved(state) && !strandedBricks(state).includes(brick));
   return Object.values(state.bricks).filter(
-    (brick) =>
-      brick.rebalancing && (brick.full || (isReachable(brick) && !isBelowShare(state, brick))),
+    (brick) => brick.rebalancing && (brick.full || (isReachable(brick) && isOver(brick))),
   );
+}
+
+function isAllMoved(state: ClusterState): boolean {
+  const goal = balanceGoal(state);
+  const shardCount = Object.values(state.bricks)
+    .filter((brick) => isReachable(brick) && brick.health.balanced?.goal === goal)
+    .reduce((sum, { health }) => sum + health.balanced!.shardCount, 0);
+  return goal !== null && shardCount >= state.shards.length && awayBricks(state).length === 0;
 }
