@@ -9,6 +9,7 @@ import {
   workKeyOf,
 } from "../../brick/cluster/records/backups.ts";
 import type { CommandOf } from "../state/commands.ts";
+import type { SealedRepository } from "./repository-keys.ts";
 
 /**
  * The cluster state remembers each volume's newest backup. A store can drop that backup and look
@@ -22,16 +23,20 @@ export interface VerifyDeps {
   submit(command: CommandOf<"noteBackupGone"> | CommandOf<"noteRepository">): Promise<unknown>;
 }
 
-/** Verifies a share of a repository's data, and records the result in the cluster state. */
+/**
+ * Verifies a share of a repository's data, and records the result in the cluster state. Rejects if
+ * it has moved since `repository`, which must be the record that `access` came from.
+ */
 export async function verifyRepository(
   { worker, state, submit }: VerifyDeps,
-  id: string,
+  repository: SealedRepository,
   access: RepositoryAccess,
   share: number,
 ): Promise<{ readBytes: number; damaged: (FoundBackup & { goneAfterMs?: number })[] }> {
   // A backup that completes or expires meanwhile is in only one of the two states.
   const before = new Set(state().backedUp.map(idStartOf));
-  const workKey = workKeyOf(repositoryById(state(), id));
+  const { id } = repository;
+  const workKey = workKeyOf(repository);
   // No listing of its own: a store could show there what it has kept out of the verification.
   const { checked: found, ...verified } = await worker.verify(access, share);
   if (workKey !== workKeyOf(repositoryById(state(), id))) {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import { FakeTime } from "../../brick/platform/testing/fake-time.ts";
 import { Workers } from "../../brick/platform/workers.ts";
@@ -74,4 +75,34 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   workers.stop();
   await sleep(50);
   assert.equal(prunedHours.length, 5);
+});
+
+test("a place that a repository leaves during a prune does not judge the new one", async () => {
+  for (const change of [{}, { address: "/srv/new" }, { brick: 2 }]) {
+    const scene = new BackupScene();
+    const time = new FakeTime();
+    const clock = { ...clockOf(time), wallMs: () => scene.state.wallTimeMs + 24 * hourMs };
+    const platform = { clock, log: (_line, _level) => {}, trace: (_name) => {} } as Platform;
+    const { id, address, endpoint, region, rateBytes, brick, sealed } =
+      scene.state.repositories.offsite!;
+    const reach = { id, address, endpoint, region, rateBytes, brick, sealed };
+    new RepositoryUpkeep({
+      self: workerBrickOf(scene.state, reach)!,
+      platform,
+      workers: new Workers(platform),
+      state: () => scene.state,
+      submit: async (command) => scene.ok(command),
+      keys: { accessTo: () => ({ address }) as never },
+      worker: {
+        async prune() {
+          scene.ok({ type: "changeRepository", ...reach, ...change });
+          return { freedBytes: 0, laterBytes: 0 };
+        },
+        verify: async () => ({ readBytes: 0, checked: [], damaged: [{} as never] }),
+      },
+    });
+    await time.until(pauseFor(clock, 1.5 * hourMs), 2 * hourMs);
+    const hasMoved = Object.keys(change).length > 0;
+    assert.equal(scene.state.repositories.offsite!.damagedCount, hasMoved ? 0 : 1);
+  }
 });

@@ -67,7 +67,7 @@ export class RepositoryUpkeep {
     const done = (what: string) => () => this.#loop.noteProgress(`${id} ${what}`);
     // Verify even if pruning fails: a repository may forbid the cluster to delete anything.
     await worker.prune(access, false).then(done("pruned"), logFailure("pruned"));
-    await verifyRepository(this.#deps, id, access, readShare).then(
+    await verifyRepository(this.#deps, repository, access, readShare).then(
       done("verified"),
       logFailure("verified"),
     );

@@ -223,7 +223,7 @@ export class RepositoryWork {
       case "prune":
         return worker.prune(access, work.isNow);
       case "verify":
-        return verifyRepository(this.#deps, repository.id, access, work.share);
+        return verifyRepository(this.#deps, repository, access, work.share);
     }
   }
 }

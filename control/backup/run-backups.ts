@@ -119,8 +119,8 @@ export class BackupRunner {
   #review(): number | null {
     const state = this.#deps.state();
     for (const { run, abort, workKey } of this.#active.values()) {
-      if (!this.#isOurs(state, run)) abort.abort();
       const hasMoved = workKey !== workKeyOf(repositoryById(state, run.repository));
+      if (hasMoved || !this.#isOurs(state, run)) abort.abort();
       if (hasMoved) this.#active.delete(run.repository);
     }
     for (const id of this.#pauses.keys()) {

@@ -6,7 +6,7 @@ export const repositoryUseMutants: readonly Mutant[] = [
     {
       name: "a repository moves under a running backup",
       file: "control/state/backups/backup-commands.ts",
-      text: "isRunning && workKeyOf(reach) !== workKeyOf(repository)",
+      text: "isRunning && workKeyOf(reach) !== workKeyOf(runsAt)",
       instead: 'isRunning && reach.address === ""',
       scenario: "a repository that has moved keeps its schedule, and its stuck restore resumes",
     },

@@ -187,4 +187,49 @@ export const restoreMutants: readonly Mutant[] = [
       scenario: "only the current gateway may report restore progress, and it never decreases",
     },
   ]),
+  ...inFile("control/state/backups/backup-commands.test.ts", [
+    {
+      name: "salvage: another brick is no move",
+      file: "brick/cluster/records/backups.ts",
+      text: "address, brick].join",
+      instead: "address].join",
+      scenario: "while a backup runs, its repository leaves only a brick that is down",
+    },
+  ]),
+  ...inFile("control/backup/repository-upkeep.test.ts", [
+    {
+      name: "salvage: a move during a prune goes unnoticed",
+      file: "control/backup/missing-backups.ts",
+      text: "workKeyOf(repository);",
+      instead: "workKeyOf(repositoryById(state(), id));",
+      scenario: "a place that a repository leaves during a prune does not judge the new one",
+    },
+  ]),
+  ...inFile("brick/backup/store/hostile-servers.test.ts", [
+    {
+      name: "salvage: corrupt fragments are waited for",
+      file: "brick/backup/store/servers-store.ts",
+      text: "value.cause instanceof DamagedObjectError",
+      instead: "false",
+      scenario: "too many corrupt fragments are damage, unless a down server may help",
+    },
+  ]),
+  ...inFile("brick/backup/worker/local-worker.test.ts", [
+    {
+      name: "salvage: a restore keeps its old credentials",
+      file: "brick/backup/worker/local-worker.ts",
+      text: "[access, backup]",
+      instead: "[placeKey(access), backup]",
+      scenario: "a running restore follows new credentials to other servers",
+    },
+  ]),
+  ...inFile("test/sim/backups/hostile-stores.test.ts", [
+    {
+      name: "salvage: each read asks for a vanished record",
+      file: "brick/backup/worker/local-worker.ts",
+      text: "this.#unreadable.add(name);",
+      instead: "",
+      scenario: "a restore whose record vanishes seldom asks for it, and resumes once it is back",
+    },
+  ]),
 ];

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pauseFor } from "../../platform/pause.ts";
+import { DamagedObjectError } from "./backup-store.ts";
+import { fragmentHeaderBytes } from "./fragment.ts";
 import { MemoryServers } from "./testing/memory-servers.ts";
 import { namesIn } from "./testing/store-suite.ts";
 
-/** One backup server of four misbehaves in ways that no MAC reveals. */
+/** Backup servers misbehave, mostly in ways that no MAC reveals. */
 
 const code = { dataCount: 2, parityCount: 2 };
 const object = Buffer.alloc(1000, "some data");
@@ -81,4 +83,23 @@ test("a server that falsifies only ranges is named when the whole object is read
     lieCount += Number(hasLied);
   }
   assert.ok(lieCount >= 3, `${lieCount} servers were asked`);
+});
+
+test("too many corrupt fragments are damage, unless a down server may help", async () => {
+  for (const [spoil, range] of [
+    [(bytes: Buffer) => bytes.fill(7, fragmentHeaderBytes), undefined],
+    [(bytes: Buffer) => bytes.fill(7), { lastBytes: 1000 }],
+    [(bytes: Buffer) => bytes.subarray(0, fragmentHeaderBytes + 1), { lastBytes: 1000 }],
+  ] as const) {
+    const group = new MemoryServers(code);
+    await group.store.put("a", [object]);
+    await group.setAway(group.servers.slice(3));
+    for (const { objects } of group.servers.slice(1)) {
+      objects.get("a")!.bytes = spoil(objects.get("a")!.bytes);
+    }
+    const read = () => group.time.until(group.store.get("a", range));
+    await assert.rejects(read(), { fault: "unreachable" });
+    await group.setAway([]);
+    await assert.rejects(read(), DamagedObjectError);
+  }
 });

@@ -3,6 +3,7 @@ import { backoffMs } from "../../platform/pause.ts";
 import type { Clock } from "../../platform/platform.ts";
 import {
   type BackupStore,
+  DamagedObjectError,
   type FoundObject,
   type ObjectRange,
   type StoredObject,
@@ -121,7 +122,7 @@ export class ServerLink {
   noteDamage(what: string): StoreError {
     this.#avoidedUntilMs = this.#clock.nowMs() + suspectMs;
     this.#damage = what;
-    return new StoreError("wrong", what);
+    return new DamagedObjectError(what);
   }
 
   takeDamage(): string {

@@ -369,7 +369,11 @@ export class ServersStore implements BackupStore, TendedServers {
     // Two versions mean an interrupted overwrite, and only recreatable objects are overwritten. So
     // report damage without waiting for the down servers, unless they may hold a third version.
     const wasReplaced = countPuts(headersOf(found)).length > 1 && this.#isGone(0, unknown);
-    const isLost = mostOf(answers) + unknown < this.#code.dataCount;
+    // A damaged fragment shows that the object exists, but waiting does not make it readable.
+    const damaged = answers.filter(isDamaged).map(({ link }) => link);
+    for (const link of damaged) away.delete(link);
+    const awaited = this.#countUnknown(name, [...holders, ...damaged], away);
+    const isLost = mostOf(answers) + awaited < this.#code.dataCount;
     if (isLost || wasReplaced) throw new DamagedObjectError(message);
     throw new StoreError("unreachable", message);
   }
@@ -447,7 +451,7 @@ export class ServersStore implements BackupStore, TendedServers {
           this.#ranges.add(link, header, place.fromBytes, found!.bytes);
           return { header, bytes: found!.bytes };
         }
-        throw new StoreError("wrong", `its fragment of ${name} is gone, damaged or replaced`);
+        throw new DamagedObjectError(`its fragment of ${name} is gone, damaged or replaced`);
       });
     const own = answers.find(
       ({ value }) => value !== null && "header" in value && value.header.index === index,
@@ -464,6 +468,9 @@ export class ServersStore implements BackupStore, TendedServers {
       put.dataCount - arrange(put, membersOf(found)).filter(Boolean).length;
     const read = await askServers<Member>(this.#clock, order, readFrom, lackingOf);
     if (lackingOf(read) <= 0) return codeOf(put).restore(arrange(put, membersOf(read)))[index]!;
+    if (read.filter((answer) => !isDamaged(answer)).length < put.dataCount) {
+      throw new DamagedObjectError(`${this.address}: too few fragments of ${name} are intact`);
+    }
     const text = `too few backup servers answer to read ${name}`;
     throw new StoreError("unreachable", `${this.address}: ${text}`);
   }
@@ -482,6 +489,11 @@ const faultsByWeight: readonly StoreFault[] = [
 function storeErrorOrThrow(error: unknown): StoreError {
   if (error instanceof StoreError) return error;
   throw error;
+}
+
+/** Whether the server has answered, but with no usable fragment. */
+function isDamaged({ value }: ServerAnswer<Member>): boolean {
+  return value instanceof StoreError && value.cause instanceof DamagedObjectError;
 }
 
 function membersOf(answers: readonly ServerAnswer<Member>[]): NonNullable<Member>[] {

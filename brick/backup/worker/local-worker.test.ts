@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Clock } from "../../platform/platform.ts";
 import { MiB } from "../../sizes.ts";
-import { backupsFolder } from "../backup-record.ts";
+import { backupIdOf, backupsFolder } from "../backup-record.ts";
+import { backUpVolume } from "../backup-run.ts";
 import type { BackupStore } from "../store/backup-store.ts";
 import { MemoryServers } from "../store/testing/memory-servers.ts";
-import { BackupScene, MemoryVolume } from "../testing/backup-scene.ts";
+import { BackupScene, beginScene, MemoryVolume } from "../testing/backup-scene.ts";
 import { memoryKv } from "../testing/memory-kv.ts";
 import { LocalWorker } from "./local-worker.ts";
 
@@ -18,16 +19,18 @@ const unwatched = {
 
 function workerOn(store: BackupStore, clock: Clock, { seal, random }: BackupScene) {
   const cache = memoryKv();
+  /** The stores that other credentials lead to. */
+  const others = new Map<string, BackupStore>();
   const worker = new LocalWorker({
     clock,
     random,
-    openStore: () => store,
+    openStore: ({ secretAccessKey }) => others.get(secretAccessKey) ?? store,
     openCache: async () => cache,
     guide: new Map(["README.txt", "restore.py"].map((name) => [name, Buffer.alloc(100)])),
   });
   const none = { endpoint: "", region: "", accessKeyId: "", secretAccessKey: "", ca: "" };
   const access = { address: store.address, ...none, identity: seal.identity, isEncrypted: true };
-  return { worker, access };
+  return { worker, access, others };
 }
 
 test("a place that is too small for a new repository is left empty", async () => {
@@ -99,4 +102,18 @@ test("a backup has its own volume's time, and measuring it does not lock it", as
   assert.equal((await listed()).lockedUntilMs, 0);
   await worker.open(access, backup);
   assert.ok((await listed()).lockedUntilMs > 0);
+});
+
+test("a running restore follows new credentials to other servers", async () => {
+  const { scene, deps, volume, snapshot } = await beginScene();
+  const { name } = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+  const { worker, access, others } = workerOn(scene.store, scene.clock, scene);
+  await worker.open(access, backupIdOf(name));
+  const { store } = new BackupScene();
+  for (const entry of scene.store.objects) store.objects.set(...entry);
+  scene.store.objects.clear();
+  others.set("new", store);
+  const opened = await worker.open({ ...access, secretAccessKey: "new" }, backupIdOf(name));
+  const [grain] = await opened.read(0, 1);
+  assert.ok(Buffer.isBuffer(grain) && grain.equals(snapshot.grains.get(0)!), "grain 0 is wrong");
 });

@@ -61,6 +61,8 @@ export interface LocalWorkerDeps {
 /** The window over which the reported speed is measured. */
 const speedMs = 10_000;
 const readersMax = 16;
+/** How long a backup counts as unreadable unasked. Short, since an accepted loss relies on it. */
+const unreadableMs = 1000;
 const reserveEveryMs = 12 * 3_600_000;
 /** During a long call, backup servers that sent wrong data are reported this often. */
 const damageEveryMs = 10_000;
@@ -81,6 +83,8 @@ export class LocalWorker implements BackupWorker {
   readonly #watches = new WeakMap<BackupStore, WatchedStore>();
   /** An LRU cache of readers of the backups that are being restored, most recent last. */
   readonly #readers = new Map<string, Promise<BackupReader | null>>();
+  /** The backups just found unreadable. A restore opens those again for each MiB that it reads. */
+  readonly #unreadable = new Set<string>();
   /** When each backup being restored was last locked against deletion. */
   readonly #reservedMs = new Map<string, number>();
   /** How often damage has been noted, by place. */
@@ -282,13 +286,14 @@ export class LocalWorker implements BackupWorker {
   }
 
   async open(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
+    if (this.#unreadable.has(readerKey(access, backup))) return unreadableBackup;
     const opened = await this.#openUnlocked(access, backup);
     if (opened !== unreadableBackup) await this.#reserve(access, backup);
     return opened;
   }
 
   async #openUnlocked(access: RepositoryAccess, backup: string): Promise<VolumeBackup> {
-    const name = `${placeKey(access)} ${backup}`;
+    const name = readerKey(access, backup);
     let reader = this.#readers.get(name);
     if (reader === undefined) {
       reader = this.#with(access, (repository) =>
@@ -307,8 +312,11 @@ export class LocalWorker implements BackupWorker {
     const opened = await reader;
     if (opened === null) {
       this.#readers.delete(name);
+      this.#unreadable.add(name);
+      this.#deps.clock.after(unreadableMs, () => this.#unreadable.delete(name));
       return unreadableBackup;
     }
+    this.#unreadable.delete(name);
     const read = async (first: number, count: number) => {
       const grains = await this.#using(access, () => opened.readSound(first, count));
       // An empty place lacks every pack, too. Opening the repository rejects then.
@@ -391,6 +399,11 @@ export class LocalWorker implements BackupWorker {
     this.troubles.note({ address, endpoint }, kind, text);
     this.#deps.onTrouble?.({ address, endpoint }, kind, text);
   };
+}
+
+/** A reader keeps its credentials and backup servers. The key holds secrets: never log it. */
+function readerKey(access: RepositoryAccess, backup: string): string {
+  return JSON.stringify([access, backup]);
 }
 
 /** Converts backup errors to StoreErrors, whose messages are shown to the user. */

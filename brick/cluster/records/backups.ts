@@ -93,9 +93,11 @@ export interface GivenUpRecord {
  * which a repository has left cannot hold up the work at its new one.
  */
 export function workKeyOf(
-  repository?: Pick<RepositoryRecord, "id" | "endpoint" | "address">,
+  repository?: Pick<RepositoryRecord, "id" | "endpoint" | "address" | "brick">,
 ): string {
-  return repository ? `${repository.id} ${repository.endpoint} ${repository.address}` : "";
+  if (repository === undefined) return "";
+  const { id, endpoint, address, brick } = repository;
+  return [id, endpoint, address, brick].join(" ");
 }
 
 interface Repositories {

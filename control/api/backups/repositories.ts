@@ -138,7 +138,7 @@ async function changeRepository(admin: Admin, known: RepositoryRecord, request: 
   const reach = { address: request.address, endpoint, region, brick, sealed };
   const changed = { ...known, ...reach };
   await work(admin, changed, { name: "examine" });
-  const isMove = workKeyOf(changed) !== workKeyOf(known) || brick !== known.brick;
+  const isMove = workKeyOf(changed) !== workKeyOf(known);
   const { found, notes = [] } = isMove ? await compareCopy(admin, changed) : {};
   await admin.submit({ type: "changeRepository", id, ...reach, rateBytes, found });
   // If a crash comes before these, status warns already, and the next verification does the rest.

@@ -242,3 +242,16 @@ test("a repository does not move to another service while a backup runs", () => 
   const reach = { address, endpoint: "https://other.example", region, rateBytes, brick, sealed };
   assert.equal(cluster.refused({ type: "changeRepository", id, ...reach }), "not_now");
 });
+
+test("while a backup runs, its repository leaves only a brick that is down", () => {
+  const cluster = new BackupScene();
+  const { id, address, endpoint, region, rateBytes, sealed } = cluster.state.repositories.offsite!;
+  const reach = { id, address, endpoint, region, rateBytes, sealed };
+  const move = { type: "changeRepository", ...reach, brick: 1 } as const;
+  cluster.ok({ ...move, brick: 2 });
+  cluster.beginRun([Object.values(cluster.state.volumes)[0]!.uuid]);
+  assert.equal(cluster.refused(move), "not_now");
+  cluster.ok({ type: "brickDown", number: 2, boot: cluster.state.bricks[2]!.boot });
+  assert.equal(cluster.refused({ ...move, address: "/srv/new" }), "not_now");
+  cluster.ok(move);
+});

@@ -4,6 +4,7 @@ import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
 import {
   brickOf,
   type ClusterState,
+  isReachable,
   isRemoved,
   keptVolume,
   snapshotById,
@@ -228,7 +229,10 @@ function changeRepository(
   if (twin) return refused("taken", `${reach.address} is repository ${twin.name} already`);
   // The run would end at the old address, and count as a backup at the new one.
   const isRunning = Object.values(state.backupRuns).some((run) => run.repository === id);
-  if (isRunning && workKeyOf(reach) !== workKeyOf(repository)) {
+  // A brick that is down would never end its run, so another one may take it over.
+  const isDown = repository.brick !== 0 && !isReachable(brickOf(state, repository.brick));
+  const runsAt = isDown ? { ...repository, brick: reach.brick } : repository;
+  if (isRunning && workKeyOf(reach) !== workKeyOf(runsAt)) {
     const advice = `wait, or end it with \`endisk backup cancel --to ${name}\``;
     return refused("not_now", `a backup to ${address} is running; ${advice}`);
   }

@@ -174,7 +174,10 @@ test("a restore that fits only coded waits for its conversion, and fills no bric
   await cluster.api(restore, { ...from, as: "coded", code: "2+1" });
   const neverFullUntil = (holds: () => boolean) =>
     cluster.poll(() => {
-      assert.ok(bricks().every(({ full }) => !full));
+      assert.ok(
+        bricks().every(({ full }) => !full),
+        "a brick is full",
+      );
       return holds();
     }, 600_000);
   const coded = () => cluster.state.volumes.coded!;

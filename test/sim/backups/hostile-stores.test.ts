@@ -566,3 +566,23 @@ test("a store cannot choose the labels of a restored volume, even without encryp
     /damaged/,
   );
 });
+
+test("a restore whose record vanishes seldom asks for it, and resumes once it is back", async (t) => {
+  const { cluster, store, first } = await beginCopied();
+  const all = [...store.objects];
+  const [name] = all.find(([name]) => name.startsWith("backups/"))!;
+  // Without its blocks, the restore lasts until the restart, which drops the cached record.
+  for (const [name] of all) if (name.startsWith("blocks/")) store.objects.delete(name);
+  await cluster.api("POST /v1/backups/{backup}/restore", { ...first, as: "old" });
+  cluster.crash(...cluster.bricks);
+  store.objects.delete(name);
+  const { mock } = t.mock.method(store, "get");
+  await cluster.bringBack(...cluster.bricks);
+  await cluster.until(() => cluster.state.volumes.old?.restore?.damage !== undefined);
+  const askedCount = mock.calls.filter((call) => call.arguments[0] === name).length;
+  assert.ok(askedCount <= 2, `${askedCount} requests for one pass and one retry`);
+  for (const entry of all) store.objects.set(...entry);
+  await cluster.run(second);
+  const read = await new KnownDisk(cluster, "old").read(0, grainBytes);
+  assert.ok(read.equals(cluster.disk.grains.get(0)!), "grain 0 is wrong");
+});

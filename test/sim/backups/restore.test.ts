@@ -75,6 +75,11 @@ function expectSame(found: Buffer | string, wanted: Buffer): void {
   assert.ok(found.equals(wanted), "the data are others");
 }
 
+/** Keeps data out of the assertion, whose diff of one grain takes minutes. */
+function expectFault(found: Buffer | string, code: string): void {
+  assert.equal(typeof found === "string" ? found : "data", code);
+}
+
 function bytesOf(read: VolumeRead): Buffer | string {
   return read.ok ? Buffer.concat(read.buffers) : read.fault.code;
 }
@@ -128,7 +133,7 @@ test("hosts can write and unmap while the backup is down, and the restore preser
     expectSame(await tryRead(cluster, at(1039), 512), zeros.subarray(0, 512));
   };
   await expectOwn();
-  assert.equal(await tryRead(cluster, at(1021), 4096), "unavailable");
+  expectFault(await tryRead(cluster, at(1021), 4096), "unavailable");
   const status = await cluster.world.complete(apiAt(cluster.node(1))("GET /v1/status"));
   const [job] = status.ok ? status.value.jobs : [];
   assert.deepEqual([job?.kind, job?.waitsFor], ["restore", "the repository does not answer"]);
@@ -174,7 +179,7 @@ test("a chain of rollbacks that is flattened before the backup answers still hid
     await cluster.api("POST /v1/volumes/{name}/rollback", { name, snapshot, force: true });
   }
   await cluster.until(() => disk.record.origins.length < flattenFromCount);
-  assert.equal(await tryRead(cluster, firstBytes + 3 * grainBytes, grainBytes), "unavailable");
+  expectFault(await tryRead(cluster, firstBytes + 3 * grainBytes, grainBytes), "unavailable");
   backup.isAway = false;
   expectSame(await tryRead(cluster, firstBytes, wanted.length), wanted);
   await untilRestored(cluster);
@@ -329,14 +334,14 @@ test("scattered damage outlasts a power cut, and costs only the grains that stay
   await cluster.run(10_000);
   await disk.open(2);
   const read = (grain: number) => tryRead(cluster, grain * grainBytes, grainBytes);
-  assert.equal(await read(900), "unavailable");
+  expectFault(await read(900), "unavailable");
   backup.damaged.delete(900);
   expectSame(await read(900), backup.grains.get(900)!);
   backup.damaged.add(1).delete(906);
   await cluster.api(...accept);
   await untilRestored(cluster);
   for (const grain of [1, 901, 906]) expectSame(await read(grain), backup.grains.get(grain)!);
-  assert.deepEqual([await read(0), await read(2)], ["lost", "lost"]);
+  for (const grain of [0, 2]) expectFault(await read(grain), "lost");
 });
 
 test("a restore completes unasked once the damaged part of its backup is back", async () => {
