@@ -195,4 +195,13 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",
     },
   ]),
+  ...inFile("control/state/bricks/growth.test.ts", [
+    {
+      name: "rebalancing: a drained brick goes on",
+      file: "control/state/bricks/growth.ts",
+      text: "!stays(state, number)",
+      instead: "!number",
+      scenario: "rebalancing ends when its brick is drained or lost, but not while it is down",
+    },
+  ]),
 ];

@@ -146,7 +146,7 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
       onBrick(number, "spare_used", `brick ${number} is no longer a spare: it stores data`),
     );
   }
-  if (old.rebalancing && !brick.rebalancing) {
+  if (old.rebalancing && !brick.rebalancing && brick.status === "up") {
     events.push(onBrick(number, "brick_rebalanced", `brick ${number} has finished rebalancing`));
   }
   if (old.voter !== brick.voter) {

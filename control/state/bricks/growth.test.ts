@@ -55,6 +55,17 @@ test("a brick that joins a cluster with data receives data until it is about as 
   assert.equal(brick(cluster, number).rebalancing, false);
 });
 
+test("rebalancing ends when its brick is drained or lost, but not while it is down", () => {
+  const cluster = clusterUsed(3, 0.5);
+  const [drained, lost] = [join(cluster), join(cluster)];
+  const ended = () => rebalancedBricks(cluster.state).map(({ number }) => number);
+  cluster.ok({ type: "drainBrick", number: drained, drain: true });
+  cluster.ok({ type: "brickDown", number: lost, boot: brick(cluster, lost).boot });
+  assert.deepEqual(ended(), [drained]);
+  cluster.ok({ type: "brickFailed", number: lost });
+  assert.deepEqual(ended(), [drained, lost]);
+});
+
 test("a brick is not rebalanced if it joins an empty cluster, or was only down", () => {
   const cluster = clusterUsed(3, 0);
   const number = join(cluster);

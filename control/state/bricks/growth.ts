@@ -5,6 +5,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { isBelowShare, strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
+import { stays } from "../../../brick/cluster/placement/redundancy.ts";
 import { awayBricks, balanceGoal } from "../../../brick/upkeep/repair/balance-plan.ts";
 
 /**
@@ -47,16 +48,17 @@ export function withSpareUsed(state: ClusterState, spare: BrickRecord): ClusterS
 }
 
 /**
- * The rebalancing targets that get no more data: they are balanced or full, or no chunk is left to
- * move. Pins, codes and a brick's own size can all keep it below the others' share for good.
+ * The rebalancing targets that get no more data: they are balanced, full or leaving, or no chunk is
+ * left to move. Pins, codes and a brick's own size can keep it below the others' share for good.
  */
 export function rebalancedBricks(state: ClusterState): BrickRecord[] {
   const isOver = (brick: BrickRecord) =>
     !isBelowShare(state, brick) ||
     // A stranded brick would only begin again.
     (isAllMoved(state) && !strandedBricks(state).includes(brick));
+  const isClosed = ({ full, number }: BrickRecord) => full || !stays(state, number);
   return Object.values(state.bricks).filter(
-    (brick) => brick.rebalancing && (brick.full || (isReachable(brick) && isOver(brick))),
+    (brick) => brick.rebalancing && (isClosed(brick) || (isReachable(brick) && isOver(brick))),
   );
 }
 
