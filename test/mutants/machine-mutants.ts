@@ -204,4 +204,22 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "rebalancing ends when its brick is drained or lost, but not while it is down",
     },
   ]),
+  ...inFile("test/sim/upkeep/repair.test.ts", [
+    {
+      name: "stuck repair: it scans every 30 s for ever",
+      file: "brick/upkeep/repair/repair-walk.ts",
+      text: "nowMs + this.#backoffMs",
+      instead: "nowMs",
+      scenario: "a repair that lacks a brick scans ever less often, and goes on when one is added",
+    },
+  ]),
+  ...inFile("brick/upkeep/repair/repair-walk.test.ts", [
+    {
+      name: "stuck repair: a change does not end the backoff",
+      file: "brick/upkeep/repair/repair-walk.ts",
+      text: "this.repeatBy(this.#rescanMs);",
+      instead: "",
+      scenario: "stuck and deferred work backs off, until something changes",
+    },
+  ]),
 ];

@@ -114,3 +114,22 @@ test("a failed repair is retried soon, and one that cannot be attempted yet much
   walk.finish(0);
   assert.ok(!walk.isDue(stuckRetryMs - 1) && walk.isDue(stuckRetryMs));
 });
+
+test("stuck and deferred work backs off, until something changes", () => {
+  const findings = [
+    (walk: RepairWalk) => walk.noteShort("stuck"),
+    (walk: RepairWalk) => walk.noteDeferred({ blockedBytes: 4096 }, 1),
+  ];
+  for (const find of findings) {
+    const walk = new RepairWalk();
+    for (let scan = 0; scan < 20; scan += 1) {
+      walk.begin(0);
+      find(walk);
+      walk.finish(0);
+      walk.noteChanges(0);
+    }
+    assert.ok(!walk.isDue(3_599_999) && walk.isDue(3_600_000));
+    walk.noteChanges(1);
+    assert.ok(!walk.isDue(stuckRetryMs - 1) && walk.isDue(stuckRetryMs));
+  }
+});

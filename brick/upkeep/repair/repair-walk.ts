@@ -9,6 +9,8 @@ import type { RepairTask } from "./repair-plan.ts";
 export const retryMs = 2000;
 /** The delay before rescanning a shard in which none of the needed repairs could be attempted. */
 export const stuckRetryMs = 30_000;
+/** That delay doubles up to this while nothing changes, as where copies outnumber the bricks. */
+const stuckRetryMsMax = 3_600_000;
 
 /** The most brick sets tracked per shard. Past that, any brick may hold a chunk's last copy. */
 const thinSetsMax = 256;
@@ -66,6 +68,10 @@ export class RepairWalk extends ShardWalk {
   /** The repair pass could not repair everything. */
   #failed = false;
   #view: number | undefined;
+  #changeCount = 0;
+  #backoffMs = 0;
+  /** When the last scan is to be repeated if anything has changed. */
+  #rescanMs = Number.POSITIVE_INFINITY;
 
   override restart(): void {
     super.restart();
@@ -77,6 +83,14 @@ export class RepairWalk extends ShardWalk {
     const isWaiting = this.#stuck + this.deferred.count > 0;
     if (view !== this.#view && isWaiting) this.repeatBy(Number.NEGATIVE_INFINITY);
     this.#view = view;
+  }
+
+  /** Ends the backoff if `count`, of the changes to the cluster and to the shard, has grown. */
+  noteChanges(count: number): void {
+    if (count === this.#changeCount) return;
+    this.#changeCount = count;
+    this.#backoffMs = 0;
+    this.repeatBy(this.#rescanMs);
   }
 
   /** Extents known to be short of copies, including the stuck ones. */
@@ -137,6 +151,7 @@ export class RepairWalk extends ShardWalk {
   override begin(nowMs: number): void {
     super.begin(nowMs);
     if (this.livingMax !== null) return;
+    this.#rescanMs = Number.POSITIVE_INFINITY;
     this.#found = new Shortage();
     this.#foundStuck = 0;
     this.#foundDeferred = noneDeferred();
@@ -174,7 +189,7 @@ export class RepairWalk extends ShardWalk {
     }
     const pauseMs = this.deferred.count === this.#foundDeferred.count ? stuckRetryMs : retryMs;
     this.deferred = this.#foundDeferred;
-    if (this.deferred.count > 0) this.repeatBy(nextCountMs(this.#begunMs, nowMs, pauseMs));
+    if (this.deferred.count > 0) this.#rescanMs = nextCountMs(this.#begunMs, nowMs, pauseMs);
     this.#short = this.#found;
     this.#stuck = this.#foundStuck;
     this.#thin = this.#foundThin;
@@ -188,7 +203,9 @@ export class RepairWalk extends ShardWalk {
       return;
     }
     if (this.left === 0) this.rank = cleanRank;
-    else this.repeatBy(nowMs + stuckRetryMs);
+    else this.#rescanMs = Math.min(this.#rescanMs, nowMs + stuckRetryMs);
+    this.repeatBy(Math.max(this.#rescanMs, nowMs + this.#backoffMs));
+    this.#backoffMs = Math.min(stuckRetryMsMax, 2 * (this.#backoffMs || stuckRetryMs));
   }
 
   /** Scans precede all repairs, because they find what is most urgent. */

@@ -113,6 +113,9 @@ export class Repair {
   #known: { state: ClusterState; repair: string; raise: string } | null = null;
   /** The `raiseCause` for which the scans of repair were last refreshed. */
   #refreshedFor = "";
+  #seenState: ClusterState | null = null;
+  /** Counts the cluster states in which more than the time was new. */
+  #stateChanges = 0;
 
   constructor(deps: RepairDeps) {
     this.#deps = deps;
@@ -121,7 +124,7 @@ export class Repair {
       newWalk: () => new RepairWalk(),
       goalOf: () => this.#causes().repair,
       mayRun: (replica, walk) => {
-        walk.noteView(replica.view?.view);
+        this.#noteNews(replica, walk);
         // A scan waits as marks and the splitter do, so that a new primary reads once for all.
         return walk.livingMax !== null || isLeadConfirmed(replica);
       },
@@ -134,7 +137,7 @@ export class Repair {
         return raise === "" ? null : `${repair};${raise}`;
       },
       mayRun: (replica, walk) => {
-        walk.noteView(replica.view?.view);
+        this.#noteNews(replica, walk);
         if (!walk.isDue(deps.platform.clock.nowMs())) return false;
         return walk.livingMax === null ? isLeadConfirmed(replica) : !this.isCopying;
       },
@@ -159,6 +162,15 @@ export class Repair {
   }
 
   onState(state: ClusterState): void {
+    const { version, clusterTimeMs, wallTimeMs } = state;
+    const later: Record<string, unknown> = {
+      ...this.#seenState,
+      version,
+      clusterTimeMs,
+      wallTimeMs,
+    };
+    if (Object.entries(state).some(([name, part]) => part !== later[name])) this.#stateChanges += 1;
+    this.#seenState = state;
     this.#forgetEndedMoves(state);
     const { raise } = this.#causes();
     if (raise === this.#refreshedFor) return;
@@ -297,6 +309,11 @@ export class Repair {
         noteThin(walk, state, wanted, [chunk]);
       }
     }
+  }
+
+  #noteNews({ view, metadata }: Replica, walk: RepairWalk): void {
+    walk.noteView(view?.view);
+    walk.noteChanges(this.#stateChanges + metadata.commitOp);
   }
 
   /** Null if nothing uses the record, or its branch is too new for this brick's cluster state. */

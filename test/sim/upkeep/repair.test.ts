@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
-import { volumeName } from "../sim-cluster.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
 import {
   extentsOf,
   hasLeftViews,
@@ -135,4 +135,18 @@ test("chunks written to a draining brick after its shard was scanned are moved t
   assert.ok(!isRepairIdle(cluster) && !hasTwoCopies(cluster));
   await cluster.until(() => isRepairIdle(cluster), 300_000);
   assert.ok(hasTwoCopies(cluster));
+});
+
+test("a repair that lacks a brick scans ever less often, and goes on when one is added", async () => {
+  const cluster = await SimCluster.start({ bricks: 1, shardCount: 1 });
+  await cluster.disk.fill(4);
+  const { repair, walk } = cluster.nodes.get(1)!;
+  await cluster.until(() => repair.progress().stuck > 0);
+  // Scans follow after 30, 90 and 210 s.
+  await cluster.run(100_000);
+  const { recordCount } = walk;
+  await cluster.run(100_000);
+  assert.equal(walk.recordCount, recordCount);
+  await cluster.join();
+  await cluster.poll(() => hasTwoCopies(cluster), 60_000);
 });
