@@ -261,7 +261,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: what a snapshot keeps of a trim counts as free",
       file: "brick/map/replica/apply-entry.ts",
-      text: "if (old.generation >= generation ||",
+      text: "if (old.generation > generation ||",
       instead: "if (old.generation >= 0 ||",
       scenario: "a trim under a snapshot frees no space, and status names the snapshot",
     },

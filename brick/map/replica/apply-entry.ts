@@ -13,6 +13,7 @@ import {
   asWhole,
   decodeGrain,
   type Grain,
+  hasChunk,
   type LastChange,
   mappedSectors,
   overlayOver,
@@ -248,13 +249,19 @@ function updateGrain(
   else noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
 }
 
-/** Whether `old`, which this generation overwrites, has been saved for a snapshot. */
+/** Whether the data of `old`, which this generation changes, have been saved for a snapshot. */
 function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: number): boolean {
-  if (old.generation >= generation || ownBranch(key.branch) !== key.branch) return false;
+  if (old.generation > generation || ownBranch(key.branch) !== key.branch) return false;
   const { table, shard, metadata, mapped } = replica;
   const past = { branch: pastBranch(key.branch), grain: key.grain, generation };
   if (!mapped.has(past.branch)) return false;
-  return table.getRecord("base", shard, metadata.incarnation, past) !== undefined;
+  const saved = table.get("base", shard, metadata.incarnation, past);
+  if (saved === undefined) return false;
+  if (old.generation < generation) return true;
+  // A trim that comes in pieces changes a grain several times in one generation.
+  return old.extents
+    .filter(hasChunk)
+    .every((extent) => saved.extents.some((it) => it.key.equals(extent.key)));
 }
 
 /**
