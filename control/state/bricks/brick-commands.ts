@@ -80,8 +80,7 @@ export const spacePressure = z.object({
   fileSystem: z.object({ id: z.string().max(64), wantedBytes: counter }).optional(),
 });
 
-/** A brick's health since its start. */
-/** `BrickHealth` explains the fields. */
+/** A brick's health since its start. `BrickHealth` explains the fields. */
 export const brickHealth = z.object({
   corruptChunks: counter,
   repairPending: counter,
