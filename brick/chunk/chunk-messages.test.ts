@@ -21,6 +21,7 @@ import {
   putStatus,
 } from "./chunk-messages.ts";
 import { chunkKey, putPurposes } from "./key.ts";
+import { noOwner } from "./owner.ts";
 
 const keyOf = (seed: number) => chunkKey(Buffer.from([seed]));
 const keys = [keyOf(1), keyOf(2), keyOf(3)];
@@ -32,7 +33,12 @@ test("a chunkPut request and its reply survive encoding and decoding", () => {
     encodeChunkPut(keyOf(1), origin, [bytes.subarray(0, 9), bytes.subarray(9)], 2 ** 32 - 1),
   );
   const fields = { key: keyOf(1), origin, lengthBytes: bytes.length, gcEpoch: 2 ** 32 - 1 };
-  assert.deepEqual(decodeChunkPut([body]), { ...fields, purpose: "new", data: [bytes] });
+  assert.deepEqual(decodeChunkPut([body]), {
+    ...fields,
+    owner: noOwner,
+    purpose: "new",
+    data: [bytes],
+  });
   for (const purpose of putPurposes) {
     assert.equal(
       decodeChunkPut(encodeChunkPut(keyOf(1), origin, bytes, 1, purpose))?.purpose,

@@ -12,6 +12,7 @@ import {
   type PutPurpose,
   putPurposes,
 } from "./key.ts";
+import { noOwner, type Owner, readOwner } from "./owner.ts";
 
 /**
  * Bodies of the chunk service's messages, version 1, big-endian. Decoding returns null for a body
@@ -19,8 +20,8 @@ import {
  *
  * chunkPut request:  version[1] = 1, zero[3], length[4], key[32], origin: branch[8], grain[8],
  *                    sequence[8], first sector[2]; purpose[1] (0 new, 1 overwrite, 2 upkeep),
- *                    zero[1], garbage-collection epoch in which the write began[4]; then the
- *                    chunk's bytes
+ *                    zero[1], garbage-collection epoch in which the write began[4], owner[8]; then
+ *                    the chunk's bytes
  * chunkPut reply:    version[1] = 1, status[1], zero[2]
  * chunkGet request:  version[1] = 1, key count[1], zero[2]; then 32 bytes a key
  * chunkGet reply:    version[1] = 1, key count[1], zero[2]; for each key, in the order asked:
@@ -33,7 +34,7 @@ import {
  */
 
 const version = 1;
-const putHeaderBytes = 72;
+const putHeaderBytes = 80;
 const keysHeaderBytes = 4;
 const getEntryBytes = 8;
 
@@ -51,6 +52,7 @@ export type GetStatus = (typeof getStatus)[keyof typeof getStatus];
 
 export interface ChunkPut {
   key: Buffer;
+  owner: Owner;
   origin: ChunkOrigin;
   data: readonly Buffer[];
   lengthBytes: number;
@@ -65,6 +67,7 @@ export function encodeChunkPut(
   bytes: Buffer | readonly Buffer[],
   gcEpoch: number,
   purpose: PutPurpose = "new",
+  owner = noOwner,
 ): Buffer[] {
   assert(key.length === chunkKeyBytes);
   const parts = Buffer.isBuffer(bytes) ? [bytes] : bytes;
@@ -80,6 +83,7 @@ export function encodeChunkPut(
   at = header.writeUInt16BE(origin.firstSector, at);
   at = header.writeUInt8(putPurposes.indexOf(purpose), at) + 1;
   at = header.writeUInt32BE(gcEpoch, at);
+  at = writeUint64(header, owner, at);
   assert(at === putHeaderBytes);
   return [header, ...parts];
 }
@@ -93,9 +97,11 @@ export function decodeChunkPut(parts: readonly Buffer[]): ChunkPut | null {
   const cursor = new PartsCursor(parts, putHeaderBytes);
   const data = cursor.take(lengthBytes);
   const purpose = putPurposes[body[66]!];
-  if (data === null || !cursor.isAtEnd || purpose === undefined) return null;
+  const owner = readOwner(body, 72);
+  if (data === null || !cursor.isAtEnd || purpose === undefined || owner === null) return null;
   return {
     key: body.subarray(8, 40),
+    owner,
     origin: {
       branch: readUint64(body, 40),
       grain: readUint64(body, 48),

@@ -1,63 +1,97 @@
 import { assert } from "../assert.ts";
-import { message } from "../rpc/message.ts";
+import { message, rawBytes } from "../rpc/message.ts";
 import { chunkHasMessage, chunkTimeoutMs } from "./chunk-messages.ts";
-import { chunkKeyBytes } from "./key.ts";
+import { type OwnedKey, ownedKeyBytes, readOwnedKey, writeOwnedKey } from "./owner.ts";
 
 /**
- * With this message, a shard marks the chunks that it references as live for garbage collection
- * (GC). The receiver treats those it holds as if stored in that GC epoch, and replies with one bit
- * per key. Format, big-endian, sizes in bytes: version[1] = 1, source[1], key count[2] (1 to 1024),
- * GC epoch[4]; then 32 bytes per key; then, from a walk, a tag[2] per key.
+ * With these messages, shards tell a brick which of its chunks they need, and which no longer.
+ * Version 1, big-endian, sizes in bytes:
+ *
+ *     chunkMark:    version[1] = 1, source[1], chunk count[2] (1 to 1024), GC epoch[4]
+ *     chunkRelease: version[1] = 1, zero[1], chunk count[2] (0 to 1024), GC epoch[4],
+ *                   garbage bytes[8] (signed)
+ *     then for each chunk: key[32], owner[8]
+ *
+ * Marks are answered with one bit for each chunk, and releases with an empty body.
  */
 const version = 1;
-const headerBytes = 8;
-const tagBytes = 2;
+const markHeaderBytes = 8;
+const releaseHeaderBytes = 16;
 export const markKeysMax = 1024;
 
 /**
- * Why chunks are marked live: a `walk` of the map has found them, a `copy` is about to reference
- * them, a `recheck` repeats a walk's marks after the check, or any `other` reason. A walk is
- * answered without look-ups, and a recheck with few. The index is the wire value.
+ * Why chunks are marked live: a `walk` of the map has found them, a `recheck` repeats a walk's
+ * marks after the check, or any `other` reason, such as a new reference. A walk is answered without
+ * look-ups, and a recheck with few. The index is the wire value.
  */
-const markSources = ["other", "walk", "copy", "recheck"] as const;
-type MarkSource = (typeof markSources)[number];
+const markSources = ["other", "walk", "recheck"] as const;
 
 export interface ChunkMarks {
   readonly gcEpoch: number;
-  readonly source: MarkSource;
-  readonly keys: readonly Buffer[];
-  /** Only from a walk: for each key, a hash of the grain that names it now, or 0. */
-  readonly tags?: readonly number[];
+  readonly source: (typeof markSources)[number];
+  readonly chunks: readonly OwnedKey[];
 }
 
-export function encodeChunkMark({ gcEpoch, source, keys, tags }: ChunkMarks): Buffer[] {
-  assert(tags?.length === (source === "walk" ? keys.length : undefined));
-  assert(keys.length >= 1 && keys.length <= markKeysMax);
-  const header = Buffer.alloc(headerBytes);
-  header[0] = version;
-  header[1] = markSources.indexOf(source);
-  header.writeUInt16BE(keys.length, 2);
-  header.writeUInt32BE(gcEpoch, 4);
-  const tail = Buffer.alloc(tagBytes * (tags?.length ?? 0));
-  for (const [at, tag] of tags?.entries() ?? []) tail.writeUInt16BE(tag, tagBytes * at);
-  return [Buffer.concat([header, ...keys, tail])];
+export interface ChunkReleases {
+  /** The epoch that is being marked, or 0. Its marks may still name these chunks. */
+  readonly gcEpoch: number;
+  /** Chunks that have left the map. Those without an owner only count as garbage. */
+  readonly chunks: readonly OwnedKey[];
+  /** An estimate of further garbage on the brick. If negative, it takes back an earlier one. */
+  readonly garbageBytes: number;
+}
+
+export function encodeChunkMark(marks: ChunkMarks): Buffer[] {
+  assert(marks.chunks.length >= 1);
+  const body = encodeList(markHeaderBytes, marks);
+  body[1] = markSources.indexOf(marks.source);
+  return [body];
 }
 
 /** Returns null if the body is malformed. The keys are slices of the body. */
 export function decodeChunkMark(body: Buffer): ChunkMarks | null {
   const source = markSources[body[1] ?? -1];
-  if (body.length < headerBytes || body[0] !== version || source === undefined) return null;
+  const list = decodeList(markHeaderBytes, body);
+  return source === undefined || !list?.chunks.length ? null : { ...list, source };
+}
+
+function encodeChunkRelease(releases: ChunkReleases): Buffer[] {
+  const body = encodeList(releaseHeaderBytes, releases);
+  body.writeBigInt64BE(BigInt(releases.garbageBytes), markHeaderBytes);
+  return [body];
+}
+
+function decodeChunkRelease(body: Buffer): ChunkReleases | null {
+  const list = decodeList(releaseHeaderBytes, body);
+  if (list === null || body[1] !== 0) return null;
+  const garbageBytes = Number(body.readBigInt64BE(markHeaderBytes));
+  return Number.isSafeInteger(garbageBytes) ? { ...list, garbageBytes } : null;
+}
+
+type ChunkList = Pick<ChunkMarks, "gcEpoch" | "chunks">;
+
+function encodeList(headerBytes: number, { gcEpoch, chunks }: ChunkList): Buffer {
+  assert(chunks.length <= markKeysMax);
+  const body = Buffer.alloc(headerBytes + chunks.length * ownedKeyBytes);
+  body[0] = version;
+  body.writeUInt32BE(gcEpoch, body.writeUInt16BE(chunks.length, 2));
+  let at = headerBytes;
+  for (const chunk of chunks) at = writeOwnedKey(body, chunk, at);
+  assert(at === body.length);
+  return body;
+}
+
+function decodeList(headerBytes: number, body: Buffer): ChunkList | null {
+  if (body.length < headerBytes || body[0] !== version) return null;
   const count = body.readUInt16BE(2);
-  if (count === 0 || count > markKeysMax) return null;
-  const tagsAt = headerBytes + count * chunkKeyBytes;
-  if (body.length !== tagsAt + (source === "walk" ? count * tagBytes : 0)) return null;
-  const keys: Buffer[] = [];
-  for (let at = headerBytes; at < tagsAt; at += chunkKeyBytes) {
-    keys.push(body.subarray(at, at + chunkKeyBytes));
+  if (count > markKeysMax || body.length !== headerBytes + count * ownedKeyBytes) return null;
+  const chunks: OwnedKey[] = [];
+  for (let at = headerBytes; at < body.length; at += ownedKeyBytes) {
+    const chunk = readOwnedKey(body, at);
+    if (chunk === null) return null;
+    chunks.push(chunk);
   }
-  const marks = { gcEpoch: body.readUInt32BE(4), source, keys };
-  if (source !== "walk") return marks;
-  return { ...marks, tags: keys.map((_, at) => body.readUInt16BE(tagsAt + at * tagBytes)) };
+  return { gcEpoch: body.readUInt32BE(4), chunks };
 }
 
 /** Marks chunks as live in a GC epoch, and asks which of them are present. */
@@ -67,4 +101,13 @@ export const chunkMarkMessage = message({
   timeoutMs: chunkTimeoutMs,
   request: { encode: encodeChunkMark, decode: decodeChunkMark },
   reply: chunkHasMessage.reply,
+});
+
+/** Tells a brick which of its chunks have left the address map. */
+export const chunkReleaseMessage = message({
+  type: 65,
+  level: 1,
+  timeoutMs: chunkTimeoutMs,
+  request: { encode: encodeChunkRelease, decode: decodeChunkRelease },
+  reply: rawBytes,
 });

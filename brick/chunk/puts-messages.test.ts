@@ -16,6 +16,7 @@ function chunkToPut(seed: number, lengthBytes: number): ChunkToPut {
   const bytes = Buffer.alloc(lengthBytes, seed);
   const splitAt = lengthBytes / 4;
   return {
+    owner: Number.MAX_SAFE_INTEGER,
     key: chunkKey(bytes),
     origin: { branch: 2 ** 40 + seed, grain: seed, firstSector: 127, sequence: 2 ** 50 },
     data: [bytes.subarray(0, splitAt), bytes.subarray(splitAt)],
@@ -52,7 +53,9 @@ test("the bytes of two puts are laid out as docs/formats.md says", () => {
   const head = [
     "01 02 0000 00000007",
     `${key(1, 512)}0000010000000001 0000000000000001 0004000000000000 007f 0000 00000200`,
+    "001fffffffffffff",
     `${key(2, 1024)}0000010000000002 0000000000000002 0004000000000000 007f 0100 00000400`,
+    "001fffffffffffff",
   ];
   const expected = Buffer.from(head.join("").replaceAll(" ", ""), "hex");
   assert.deepEqual(body.subarray(0, expected.length), expected);

@@ -6,20 +6,21 @@ import { message } from "../rpc/message.ts";
 import { MiB } from "../sizes.ts";
 import { type ChunkPut, chunkTimeoutMs, type PutStatus, putStatus } from "./chunk-messages.ts";
 import { chunkBytesMax, chunkBytesMin, chunkKeyBytes, putPurposes } from "./key.ts";
+import { readOwner } from "./owner.ts";
 
 /**
  * Several chunks for one brick in one message, version 1, big-endian.
  *
  * chunkPuts request: version[1] = 1, chunk count[1], zero[2], garbage-collection epoch in which the
  *                    newest of the writes began[4]; for each chunk: key[32], origin: branch[8],
- *                    grain[8], sequence[8], first sector[2]; purpose[1], zero[1], length[4]; then
- *                    the chunks' bytes in the same order
+ *                    grain[8], sequence[8], first sector[2]; purpose[1], zero[1], length[4],
+ *                    owner[8]; then the chunks' bytes in the same order
  * chunkPuts reply:   version[1] = 1, chunk count[1], zero[2]; for each chunk: status[1]
  */
 
 const version = 1;
 const headerBytes = 8;
-const entryBytes = 64;
+const entryBytes = 72;
 const replyHeaderBytes = 4;
 
 export const putsMax = 16;
@@ -35,7 +36,7 @@ export function encodeChunkPuts(chunks: readonly ChunkToPut[], gcEpoch: number):
   header[1] = chunks.length;
   let at = header.writeUInt32BE(gcEpoch, 4);
   const parts: Buffer[] = [header];
-  for (const { key, origin, data, lengthBytes, purpose } of chunks) {
+  for (const { key, owner, origin, data, lengthBytes, purpose } of chunks) {
     assert(key.length === chunkKeyBytes);
     at += key.copy(header, at);
     at = writeUint64(header, origin.branch, at);
@@ -44,6 +45,7 @@ export function encodeChunkPuts(chunks: readonly ChunkToPut[], gcEpoch: number):
     at = header.writeUInt16BE(origin.firstSector, at);
     at = header.writeUInt8(putPurposes.indexOf(purpose), at) + 1;
     at = header.writeUInt32BE(lengthBytes, at);
+    at = writeUint64(header, owner, at);
     for (const part of data) parts.push(part);
   }
   assert(at === header.length);
@@ -65,9 +67,11 @@ export function decodeChunkPuts(parts: readonly Buffer[]): ChunkPut[] | null {
     if (lengthBytes < chunkBytesMin || lengthBytes > chunkBytesMax) return null;
     const data = cursor.take(lengthBytes);
     const purpose = putPurposes[body[at + 58]!];
-    if (data === null || purpose === undefined) return null;
+    const owner = readOwner(body, at + 64);
+    if (data === null || purpose === undefined || owner === null) return null;
     puts.push({
       key: body.subarray(at, at + chunkKeyBytes),
+      owner,
       origin: {
         branch: readUint64(body, at + 32),
         grain: readUint64(body, at + 40),

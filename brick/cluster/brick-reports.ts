@@ -10,7 +10,7 @@ export interface SpacePressure {
   readonly fileSystem?: { readonly id: string; readonly wantedBytes: number } | undefined;
   /** The size of all its chunks with their headers, garbage included. */
   readonly storedBytes: number;
-  /** Bytes overwritten or unmapped in this brick's map replicas, and not yet garbage-collected. */
+  /** The estimated bytes of its chunks that wait for a sweep. */
   readonly releasedBytes: number;
   /** Overwritten bytes inside live chunks (all copies), in the shards this brick leads. */
   readonly hiddenBytes: number;
@@ -24,6 +24,8 @@ export interface SpacePressure {
   readonly reclaiming: boolean;
   /** The brick is full, and so is its file system. */
   readonly outOfSpace: boolean;
+  /** After a restart or an absence, overwritten data stay on the brick until it has swept. */
+  readonly ignoresReleases?: boolean | undefined;
   /** The brick has just started or taken over shards, and is still counting their garbage. */
   readonly counting?: boolean | undefined;
 }

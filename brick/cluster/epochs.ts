@@ -26,6 +26,16 @@ export function sweepBefore(state: ClusterState, self: BrickNumber, boot: number
 }
 
 /**
+ * Whether primaries may have the brick drop released chunks. While it was down, records may have
+ * listed it without a claim. It knows those once it has had all marks of a later epoch.
+ */
+export function mayGetReleases(state: ClusterState, number: BrickNumber): boolean {
+  const brick = brickOf(state, number);
+  if (brick?.absences === 0) return true;
+  return isSteady(state, number) && sweepBefore(state, number, brick!.boot) !== null;
+}
+
+/**
  * Whether the brick may answer marks without look-ups, and check them later. After a restart it has
  * lost some, and a check of the rest would pass.
  */

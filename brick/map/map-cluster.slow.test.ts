@@ -8,6 +8,7 @@ import {
   writeAll,
 } from "../../test/testing/map/map-cluster-writes.ts";
 import { chunkKey } from "../chunk/key.ts";
+import { noOwner } from "../chunk/owner.ts";
 import { type GroupPart, groupPartsMax } from "./messages/group.ts";
 import { holdersMax } from "./table/grain.ts";
 
@@ -91,9 +92,9 @@ for (const seed of [1, 2, 3]) {
     cluster.crash(2);
     const chain = [cluster.shard];
     cluster.view({ primary: 1, members: [1], candidates: [3], transfer: true, chain });
-    await cluster.rehint({ grain: 3, generation: 0, key, holders: [1, 3] });
+    await cluster.rehint({ grain: 3, generation: 0, key, owner: noOwner, holders: [1, 3] });
     await cluster.complete(3);
-    await cluster.rehint({ grain: 3, generation: 0, key, holders: [1, 4] });
+    await cluster.rehint({ grain: 3, generation: 0, key, owner: noOwner, holders: [1, 4] });
     // Fail over to the rebuilt replica, and check that it has the new locations too.
     cluster.view({ primary: 3, members: [1, 3], chain: [] });
     const { grains } = await cluster.lookup(3, 1);
@@ -105,7 +106,7 @@ for (const seed of [1, 2, 3]) {
     const key = Buffer.from(expected.get(3)!, "hex");
     cluster.crash(2);
     cluster.view({ primary: 1, members: [1], candidates: [3], chain: [cluster.shard] });
-    await cluster.rehint({ grain: 3, generation: 0, key, holders: [1, 3] });
+    await cluster.rehint({ grain: 3, generation: 0, key, owner: noOwner, holders: [1, 3] });
     // Further writes tell the new replica that the location change has committed.
     await writeAll(cluster, expected, 10, 12, 3000);
     cluster.crash(1);
@@ -235,7 +236,7 @@ const groupKey = Buffer.alloc(32, 0xab);
 function part(grain: number, isHandoff: boolean, key: Buffer | null = groupKey): GroupPart {
   const where = { grain, grainCount: 0 as const, firstSector: 8, sectorCount: 8 };
   const holders = key === null ? [] : [1, 2];
-  return { ...where, chunkSector: 0, chunkSectors: 8, key, holders, isHandoff };
+  return { ...where, chunkSector: 0, chunkSectors: 8, key, owner: noOwner, holders, isHandoff };
 }
 
 test("grains in transit to another shard are kept apart, listed, and survive failover", async () => {

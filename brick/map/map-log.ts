@@ -1,4 +1,5 @@
 import { assert } from "../assert.ts";
+import { noOwner } from "../chunk/owner.ts";
 import type { MemoryParts } from "../memory/memory-budget.ts";
 import type { Kv, KvChange, Platform } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
@@ -184,15 +185,14 @@ export class MapLog implements StoreParticipant {
   /** Stores the small chunk embedded in another brick's log entry. Resolves false on failure. */
   storeChunk(entry: Entry): Promise<boolean> {
     if (entry.inline === null) {
-      const isHere =
-        entry.inlineBytes === 0 || this.effects.protectChunk(entry.key!, entry.gcEpoch, false);
+      const isHere = entry.inlineBytes === 0 || this.effects.protectChunk(entry);
       return Promise.resolve(isHere);
     }
     this.effects.counters.settleBytes += entry.inline.length;
     return new Promise((resolve) => {
       const done = ({ ok }: PutResult) => resolve(ok);
       // Allow the use of reserved space, because a shard must be able to recover on a full brick.
-      const as = { purpose: "upkeep" } as const;
+      const as = { purpose: "upkeep", owner: entry.owner } as const;
       this.#store!.chunks.put(entry.key!, entry.inline!, originOf(entry), done, as);
     });
   }
@@ -217,10 +217,10 @@ export class MapLog implements StoreParticipant {
       stages: () => this.#store!.stages,
       boot: () => this.#store!.superblock.boot,
       hasChunk: (key) => this.#store!.chunks.has(key),
-      protectChunk: (key, gcEpoch, hasBytes) => {
+      protectChunk: ({ key, owner, gcEpoch, inline }) => {
         const { protection, chunks } = this.#store!;
         protection.advanceTo(gcEpoch);
-        return hasBytes ? chunks.protectIfCached(key) : chunks.protect(key);
+        return inline === null ? chunks.protect(key!, owner) : chunks.protectIfCached(key!, owner);
       },
       journal: (shard, record, done) => this.#journal(shard, record, done),
       mayCheckpoint: () => !this.#store!.postponesCheckpoints,
@@ -265,7 +265,14 @@ export class MapLog implements StoreParticipant {
     // Only the primary's copy is worth caching, since gateways read small chunks from there.
     const isRead = this.#replicas.get(shard)?.role.is !== "backup";
     const stream = streamOf(shard);
-    this.#store!.mapRecords.append(parts, chunk, logged, { claim, stream, isRead, isBackground });
+    const options = {
+      claim,
+      stream,
+      isRead,
+      isBackground,
+      owner: inline?.owner ?? noOwner,
+    } as const;
+    this.#store!.mapRecords.append(parts, chunk, logged, options);
   }
 
   /** Removes the records of tables that replicas have dropped, some at a time. */

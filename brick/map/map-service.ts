@@ -25,7 +25,7 @@ import { becomePrimary, lateReplicas, wakePrimary } from "./replica/primary.ts";
 import { type Fetch, mapFetchMessage, mergeLogs, reportOf } from "./replica/recovery.ts";
 import { abandonQueuedRecords, journalMetadata, leads } from "./replica/replica.ts";
 import { mapReplicaMessage } from "./replica/replica-messages.ts";
-import type { MapCounters, Replica } from "./replica/replica-state.ts";
+import type { MapCounters, Replica, ReplicaEffects } from "./replica/replica-state.ts";
 import { type ShardStatus, statusOf } from "./replica/shard-status.ts";
 import type { MapTable } from "./table/map-table.ts";
 
@@ -46,11 +46,13 @@ export class MapService {
     settleBytes: 0,
     inlineDedupHits: 0,
     inlineDedupBytes: 0,
-    releasedBytes: 0,
+    coveredBytes: 0,
     mergedRecords: 0,
   };
   /** The last GC epoch whose mark phase this brick finished as the shard's primary. */
   markedIn: (replica: Replica) => number | undefined = () => undefined;
+  /** Called when a commit changes a record of a complete replica. */
+  onReplaced: ReplicaEffects["replaced"] = () => {};
   /** Called for every commit of every replica. */
   readonly onCommit: ((replica: Replica, entry: Entry) => void)[] = [];
   /** Persists the replicas in the brick's store. */
@@ -283,6 +285,7 @@ export class MapService {
     return {
       counters: this.counters,
       bitmapBudget: { leftBytes: bitmapBytesMax },
+      replaced: (replica, record) => this.onReplaced(replica, record),
       committed: (replica, entry) => {
         for (const callback of this.onCommit) callback(replica, entry);
       },

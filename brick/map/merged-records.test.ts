@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MapScene } from "../../test/testing/map/map-scene.ts";
 import { clone, cut, pointsAt } from "../../test/testing/map/map-snapshots.ts";
+import { noOwner } from "../chunk/owner.ts";
 import { Branches } from "../cluster/branches.ts";
 import { flattened, mergedPoint } from "../cluster/flattening.ts";
 import { mergedRecords } from "./replica/merged-records.ts";
@@ -38,7 +39,10 @@ async function beginFlattening(): Promise<MapScene> {
 }
 
 function missingIn(scene: MapScene) {
-  return mergedRecords(scene.replica(1), new Branches(), scene.state(), flattening, [0, 1, 2]);
+  return (
+    mergedRecords(scene.replica(1), new Branches(), scene.state(), flattening, [0, 1, 2])
+      ?.records ?? null
+  );
 }
 
 async function merge(scene: MapScene): Promise<void> {
@@ -88,7 +92,7 @@ test("a record is not merged while its holders are being corrected", async () =>
   const scene = await beginFlattening();
   const replica = scene.replica(1);
   const { key } = readPoint(replica, middle, 0, 1)[0]!.value.extents[0]!;
-  const hints = [{ grain: 0, generation: 0, key, holders: [1, 3] }];
+  const hints = [{ grain: 0, generation: 0, key, owner: noOwner, holders: [1, 3] }];
   assert.ok(proposeHints(replica, { branch: middle.branch, hints }, 0));
   assert.equal(missingIn(scene), null);
   await scene.run();

@@ -10,6 +10,7 @@ import {
 import { MapScene } from "../../test/testing/map/map-scene.ts";
 import { announce, clone, cut, keysAt, pointsAt } from "../../test/testing/map/map-snapshots.ts";
 import { chunkKey } from "../chunk/key.ts";
+import { noOwner } from "../chunk/owner.ts";
 import { pastBranch } from "../cluster/branch-numbers.ts";
 import { liveGeneration } from "../cluster/branches.ts";
 import type { Point } from "../cluster/cluster-state.ts";
@@ -197,7 +198,7 @@ test("updating a chunk's location in a snapshot's record leaves the live record 
   const key = Buffer.from(expected.get(0)!, "hex");
   await writeAll(cluster, expected, 0, 1, 2000);
   cluster.branch = pastBranch(branch);
-  await cluster.rehint({ grain: 0, generation: 2, key, holders: [3] });
+  await cluster.rehint({ grain: 0, generation: 2, key, owner: noOwner, holders: [3] });
   const holders = (points: readonly Point[]) =>
     readThrough(replicaOf(cluster, 1), points, 0, 1)
       .get(0)!
@@ -210,7 +211,15 @@ test("an unmap that must save many records for a snapshot uses several log entri
   const { cluster } = await begin(5, 1);
   const extentAt = (firstSector: number, grain: number): Extent => {
     const key = Buffer.alloc(32, 1 + grain);
-    return { firstSector, sectorCount: 1, chunkSector: 0, chunkSectors: 1, key, holders: [1] };
+    return {
+      firstSector,
+      sectorCount: 1,
+      chunkSector: 0,
+      chunkSectors: 1,
+      key,
+      owner: noOwner,
+      holders: [1],
+    };
   };
   const grains = 80;
   for (const brick of [1, 2]) {
@@ -277,7 +286,13 @@ test("one entry relocates several chunks of one record, on every replica", async
   for (const [tag, [grain, sector]] of places.entries()) await cluster.write(grain, sector, 8, tag);
   const { grains } = await cluster.lookup(40, 2);
   const hints = [...grains].flatMap(([grain, extents]) =>
-    extents.map(({ key }, at) => ({ grain, generation: 0, key, holders: [grain, at + 1] })),
+    extents.map(({ key }, at) => ({
+      grain,
+      generation: 0,
+      key,
+      owner: noOwner,
+      holders: [grain, at + 1],
+    })),
   );
   await cluster.rehint(...hints);
   await cluster.world.runFor(1000);

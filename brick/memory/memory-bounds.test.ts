@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { memoryKv } from "../backup/testing/memory-kv.ts";
+import { noOwner } from "../chunk/owner.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
 import type { Kv } from "../platform/platform.ts";
 import { MiB } from "../sizes.ts";
@@ -30,7 +31,7 @@ function endlessKv(): Kv {
     offsetBytes: 4096,
     lengthBytes: 4096,
     damaged: false,
-    shared: false,
+    owner: noOwner,
     gcEpoch: 0,
   };
   const value = encodeChunkEntry(entry);
@@ -59,7 +60,11 @@ test("an overfull map cache stays within its limit", () => {
   for (let grain = 0; grain < 3 * grainsMax; grain += 1) {
     const fill = cache.beginFill(grain, 1);
     const key = keyOf(grain);
-    cache.endFill(fill, () => [{ firstSector: 0, sectorCount: 8, key, ...extent }], 1);
+    cache.endFill(
+      fill,
+      () => [{ firstSector: 0, sectorCount: 8, key, owner: noOwner, ...extent }],
+      1,
+    );
   }
   assert.ok(cache.grainCount <= grainsMax && cache.cellCount <= cellsMax);
   assert.ok(cache.grainCount > grainsMax / 2);

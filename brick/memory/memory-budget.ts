@@ -43,7 +43,7 @@ export function memoryBytesOn(machineBytes: number, capacityBytes = 0): number {
 }
 
 /** The size of one slot in the cache of chunk locations (store/index/location-cache.ts). */
-export const locationSlotBytes = 36;
+export const locationSlotBytes = 44;
 
 export interface MemoryParts {
   /** RocksDB: cached blocks of its tables, and recent writes that are not in tables yet. */
@@ -93,7 +93,7 @@ const shares = {
   marks: 1 / 8,
 } as const;
 /** Bytes of one extent in the map cache, and of one grain in a half-full table. */
-const cellBytes = 64;
+const cellBytes = 72;
 const grainBytes = 2 * 13;
 /** The smallest queue limit. The largest log record, message or grain must still fit. */
 const queueBytesMin = 8 * MiB;

@@ -31,6 +31,12 @@ export class Throughput {
     return (this.#bytes / measuredMs) * 1000;
   }
 
+  /** The bytes of about the last `spanMs`. */
+  recentBytes(nowMs: number): number {
+    this.#fade(nowMs);
+    return Math.floor(this.#bytes);
+  }
+
   #fade(nowMs: number): void {
     const passedMs = Math.max(0, nowMs - this.#asOfMs);
     this.#asOfMs = nowMs;

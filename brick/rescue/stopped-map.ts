@@ -256,6 +256,7 @@ const stoppedEffects: ReplicaEffects = {
   soon: refuse,
   wakeAfter: refuse,
   stages: refuse,
+  replaced: () => {},
   committed: () => {},
   bitmapBudget: { leftBytes: 0 },
   counters: {
@@ -265,7 +266,7 @@ const stoppedEffects: ReplicaEffects = {
     settleBytes: 0,
     inlineDedupHits: 0,
     inlineDedupBytes: 0,
-    releasedBytes: 0,
+    coveredBytes: 0,
     mergedRecords: 0,
   },
 };

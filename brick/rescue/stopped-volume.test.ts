@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { makeCluster } from "../../test/testing/volume/gateway-bench.ts";
 import { cutChunk, fragmentName } from "../chunk/fragment.ts";
 import { chunkKey } from "../chunk/key.ts";
+import { noOwner } from "../chunk/owner.ts";
 import type { Extent } from "../map/table/grain.ts";
 import { Prng } from "../platform/prng.ts";
 import { grainBytes } from "../sizes.ts";
@@ -26,7 +27,11 @@ async function rescue(items: readonly Stored[], form: Partial<Extent>) {
   const deps = { shards: { all: [], of: () => null }, stores, shard: () => null };
   const volume = new StoppedVolume(makeCluster(1).volume, null, deps, null);
   const place = { firstSector: 0, sectorCount: 128, chunkSector: 0, chunkSectors: 128 };
-  const grain = { grain: 0, extents: [{ ...place, key, holders: [1], ...form }], isWhole: true };
+  const grain = {
+    grain: 0,
+    extents: [{ ...place, key, owner: noOwner, holders: [1], ...form }],
+    isWhole: true,
+  };
   const { content } = (await volume.read(grain))[0]!;
   return [volume.look(grain)[0]!.loss, Buffer.isBuffer(content) ? content.equals(chunk) : content];
 }

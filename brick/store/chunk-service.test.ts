@@ -18,6 +18,7 @@ import {
 } from "../chunk/chunk-messages.ts";
 import { chunkKey } from "../chunk/key.ts";
 import { hashSliceBytes, outboardOf } from "../chunk/outboard.ts";
+import { noOwner, type Owner } from "../chunk/owner.ts";
 import { chunkPutsMessage, decodeChunkPutsReply, encodeChunkPuts } from "../chunk/puts-messages.ts";
 import {
   chunkSlicesMessage,
@@ -80,39 +81,19 @@ test("other bricks can put, look up and get chunks", async () => {
   ]);
 });
 
-test("a chunk counts as shared if two grains reference it in one GC epoch", async () => {
+test("a chunk counts as shared once two owners have claimed it", async () => {
   const world = new SimWorld(7);
   const { store, ask } = await serviceOf(world);
-  const chunks = [1, 2, 3, 4].map((fill) => Buffer.alloc(64 * KiB, fill));
+  const chunks = [1, 2, 3].map((fill) => Buffer.alloc(64 * KiB, fill));
   const keys = chunks.map((bytes) => chunkKey(bytes));
-  const put = (at: number) =>
-    ask(chunkPutMessage, encodeChunkPut(keys[at]!, origin, chunks[at]!, 0));
-  const mark = (gcEpoch: number, tag: number, ...which: number[]) => {
-    const tags = which.map(() => tag);
-    return world.complete(
-      store.marks.take(
-        gcEpoch,
-        which.map((at) => keys[at]!),
-        tags,
-      ),
-    );
-  };
-  const pace = { stepChunks: 2, rest: async () => {}, mayGoOn: () => true };
-  const shared = async () =>
-    decodeChunkHasReply(await ask(chunkSharedMessage, encodeChunkHas(keys)));
-  for (const at of [0, 1, 2, 3, 1]) await put(at);
-  await world.complete(store.chunks.protectMany({ gcEpoch: 0, source: "copy", keys: [keys[2]!] }));
-  assert.deepEqual(await shared(), [false, true, true, false], "written twice; copied");
-  for (const epoch of [1, 2, 3]) {
-    await mark(epoch, 7, 0, 1, 2, 3);
-    // A second GC mark from a snapshot of the same grain does not make the chunk shared.
-    await mark(epoch, 0, 0);
-    await mark(epoch, 8, 3);
-    // Nor does a new primary that repeats the GC marks of this epoch.
-    await mark(epoch, 7, 0);
-    assert.ok(await world.complete(store.marks.check(epoch, pace)));
-  }
-  assert.deepEqual(await shared(), [false, false, false, true]);
+  const put = (at: number, owner: Owner) =>
+    ask(chunkPutMessage, encodeChunkPut(keys[at]!, origin, chunks[at]!, 0, "new", owner));
+  for (const at of [0, 1, 2, 0]) await put(at, 10 + at);
+  await put(1, 20);
+  const copied = [{ key: keys[2]!, owner: noOwner }];
+  await world.complete(store.chunks.protectMany({ gcEpoch: 0, source: "other", chunks: copied }));
+  const shared = decodeChunkHasReply(await ask(chunkSharedMessage, encodeChunkHas(keys)));
+  assert.deepEqual(shared, [false, true, true], "sent twice; written twice; copied");
 });
 
 test("bytes that do not match their key are not stored", async () => {
@@ -129,7 +110,14 @@ test("each put in a batched message gets its own status", async () => {
   const world = new SimWorld(10);
   const { store, ask } = await serviceOf(world);
   const toPut = (bytes: Buffer, key = chunkKey(bytes)) => {
-    return { key, origin, data: [bytes], lengthBytes: bytes.length, purpose: "new" } as const;
+    return {
+      key,
+      owner: noOwner,
+      origin,
+      data: [bytes],
+      lengthBytes: bytes.length,
+      purpose: "new",
+    } as const;
   };
   const [first, second] = [Buffer.alloc(4096, 1), Buffer.alloc(8192, 2)];
   const damaged = toPut(Buffer.alloc(4096, 3), chunkKey(Buffer.alloc(4096, 4)));

@@ -122,7 +122,7 @@ function putChecked(
   }
   store.protection.advanceTo(put.gcEpoch);
   const answer = (result: PutResult) => done(statusOfPut(result));
-  store.chunks.put(put.key, put.data, put.origin, answer, { purpose: put.purpose });
+  store.chunks.put(put.key, put.data, put.origin, answer, put);
 }
 
 /** Releases a read's buffer to the pool. Chunks not yet in the log are not in pooled memory. */

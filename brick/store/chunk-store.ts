@@ -1,6 +1,7 @@
 import { assert } from "../assert.ts";
 import { type ChunkOrigin, chunkBytesMax, chunkBytesMin, type PutPurpose } from "../chunk/key.ts";
 import type { ChunkMarks } from "../chunk/mark-messages.ts";
+import { noOwner, type Owner, ownerAfterClaim } from "../chunk/owner.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { Log, LogRecord, RecordLocation } from "../log/log.ts";
 import type { PageCachePolicy } from "../log/page-cache-policy.ts";
@@ -41,6 +42,7 @@ const traceThrottleEveryMs = 2000;
 const deduplicated: PutResult = { ok: true, deduplicated: true };
 
 interface PutOptions {
+  readonly owner: Owner;
   readonly purpose: PutPurpose;
   /** True if no host waits for this chunk. */
   readonly isBackground: boolean;
@@ -79,7 +81,7 @@ export class ChunkStore {
     data: Buffer | readonly Buffer[],
     origin: ChunkOrigin,
     done: PutDone,
-    { isBackground = false, purpose = "new" }: Partial<PutOptions> = {},
+    { isBackground = false, purpose = "new", owner = noOwner }: Partial<PutOptions> = {},
   ): void {
     const { segments, index, logQueueBytesMax, counters } = this.#deps;
     counters.puts += 1;
@@ -91,7 +93,7 @@ export class ChunkStore {
       return;
     }
     const chunk: RecordChunk = { key, offsetBytes: 0, lengthBytes, origin };
-    const put: Put = { name: keyName(key), chunk, parts, purpose, isBackground, done };
+    const put: Put = { name: keyName(key), chunk, parts, owner, purpose, isBackground, done };
     const loading = index.findNow(key, put.name) === undefined ? index.load([key]) : null;
     if (loading === null) this.#admit(put);
     else if (this.#loadingBytes > logQueueBytesMax) this.#answer(done, this.#refusal(purpose));
@@ -134,16 +136,18 @@ export class ChunkStore {
   }
 
   /** Answers a put that is a duplicate or must be refused. False if it needs to be written. */
-  #answerUnwritten({ name, chunk, purpose, done }: Put): boolean {
+  #answerUnwritten({ name, chunk, owner, purpose, done }: Put): boolean {
     const { log, logQueueBytesMax, gauge, index, protection } = this.#deps;
     if (this.#pending.has(name)) {
-      this.#pending.join(name, (isThere) => done(isThere ? deduplicated : this.#refusal(purpose)));
+      this.#pending.join(name, (isThere) => {
+        done(isThere && this.protect(chunk.key, owner) ? deduplicated : this.#refusal(purpose));
+      });
       this.#countDedup(chunk.lengthBytes);
       return true;
     }
     const known = index.find(chunk.key, name);
     if (known !== null && !known.damaged) {
-      protection.protect(chunk.key, known, true);
+      protection.protect(chunk.key, owner, known);
       this.#countDedup(chunk.lengthBytes);
       this.#answer(done, deduplicated);
       return true;
@@ -153,10 +157,10 @@ export class ChunkStore {
     return true;
   }
 
-  #write({ chunk, parts, purpose, isBackground, done }: Put): void {
+  #write({ chunk, parts, owner, purpose, isBackground, done }: Put): void {
     const { lengthBytes } = chunk;
     this.#deps.cachePolicy.add(lengthBytes, false);
-    const record = { type: recordType.chunk, parts, bodyBytes: lengthBytes, chunk } as const;
+    const record = { type: recordType.chunk, parts, bodyBytes: lengthBytes, chunk, owner } as const;
     this.appendRecord({ ...record, claim: "ordinary", stream: 0, isBackground }, (location) => {
       if (location !== null) this.slices.noteStored(chunk.key, location);
       done(location === null ? this.#refusal(purpose) : { ok: true, deduplicated: false });
@@ -175,8 +179,8 @@ export class ChunkStore {
    * Appends a record to the log. A chunk inside it can be read at once, and is indexed as soon as
    * the record is durable.
    */
-  appendRecord(record: Omit<LogRecord, "done">, done: LogRecord["done"]): void {
-    const { type, parts, bodyBytes, chunk, claim, stream, isBackground = false } = record;
+  appendRecord(record: Omit<LogRecord, "done"> & { owner: Owner }, done: LogRecord["done"]): void {
+    const { type, parts, bodyBytes, chunk, owner, claim, stream, isBackground = false } = record;
     const name = chunk === null ? "" : keyName(chunk.key);
     const isNew = chunk !== null && !this.#pending.has(name);
     const pending = isNew ? this.#pending.add(name, parts, chunk) : null;
@@ -189,7 +193,7 @@ export class ChunkStore {
       stream,
       isBackground,
       done: (location) => {
-        if (chunk !== null && location !== null) this.#indexChunk(name, chunk, location);
+        if (chunk !== null && location !== null) this.#indexChunk(name, chunk, owner, location);
         done(location);
         if (pending !== null) this.#pending.settle(pending, location !== null);
       },
@@ -212,26 +216,31 @@ export class ChunkStore {
     return entry !== null && !entry.damaged;
   }
 
+  /** The chunk's only owner, or `noOwner` if it is shared or absent. */
+  ownerOf(key: Buffer): Owner {
+    return this.#deps.index.find(key)?.owner ?? noOwner;
+  }
+
   /** Like `has`; an existing chunk is also protected from garbage collection, as if stored now. */
-  protect(key: Buffer): boolean {
-    return this.#deps.protection.protect(key, this.#deps.index.find(key));
+  protect(key: Buffer, owner: Owner): boolean {
+    return this.#deps.protection.protect(key, owner, this.#deps.index.find(key));
   }
 
   /**
    * Like `protect`, but answers false if the chunk's entry is not in memory. The caller then logs
    * the chunk. If it proves to be a duplicate, the first copy is kept and protected.
    */
-  protectIfCached(key: Buffer): boolean {
-    return this.#deps.protection.protect(key, this.#deps.index.findOrExpect(key) ?? null);
+  protectIfCached(key: Buffer, owner: Owner): boolean {
+    return this.#deps.protection.protect(key, owner, this.#deps.index.findOrExpect(key) ?? null);
   }
 
   /** Like `protect`, for a batch of keys that garbage collection has marked as live. */
-  protectMany({ gcEpoch, source, keys, tags }: ChunkMarks): Promise<boolean[]> {
+  protectMany({ gcEpoch, source, chunks }: ChunkMarks): Promise<boolean[]> {
     const { protection, marks } = this.#deps;
-    if (tags !== undefined) return marks.take(gcEpoch, keys, tags);
-    if (source === "recheck") return marks.recheck(gcEpoch, keys);
+    if (source === "walk") return marks.take(gcEpoch, chunks);
+    if (source === "recheck") return marks.recheck(gcEpoch, chunks);
     protection.advanceTo(gcEpoch);
-    return protection.protectMany(keys, source === "copy");
+    return protection.protectMany(chunks);
   }
 
   /** For each chunk, whether several grains have referenced it recently; see Protection. */
@@ -239,7 +248,7 @@ export class ChunkStore {
     const { index } = this.#deps;
     const areShared: boolean[] = [];
     await index.findMany(keys, (at, entry) => {
-      areShared[at] = entry?.shared === true;
+      areShared[at] = entry?.owner === noOwner;
     });
     return areShared;
   }
@@ -286,12 +295,12 @@ export class ChunkStore {
     if (entry !== null) this.#deps.index.remove(keyName(key), entry);
   }
 
-  #indexChunk(name: string, chunk: RecordChunk, location: RecordLocation): void {
+  #indexChunk(name: string, chunk: RecordChunk, owner: Owner, location: RecordLocation): void {
     const { index, protection, counters } = this.#deps;
     const known = index.find(chunk.key, name);
     // A small chunk inside a map record may be stored already. Keep the first copy, as replay does.
     if (known !== null && !known.damaged) {
-      protection.protect(chunk.key, known);
+      protection.protect(chunk.key, owner, known);
       return;
     }
     assert(
@@ -300,6 +309,8 @@ export class ChunkStore {
     );
     const entry = chunkEntry(chunk, location);
     entry.gcEpoch = protection.entryEpoch;
+    // The references of a damaged copy now rely on this one.
+    entry.owner = known === null ? owner : ownerAfterClaim(known.owner, owner);
     index.set(name, entry, known);
     counters.chunkBytesWritten += chunk.lengthBytes;
   }

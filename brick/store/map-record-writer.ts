@@ -1,3 +1,4 @@
+import { noOwner, type Owner } from "../chunk/owner.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { Log, RecordLocation } from "../log/log.ts";
 import type { PageCachePolicy } from "../log/page-cache-policy.ts";
@@ -36,14 +37,30 @@ export class MapRecordWriter {
       stream = 0,
       isRead = true,
       isBackground = false,
-    }: { claim?: Claim; stream?: number; isRead?: boolean; isBackground?: boolean } = {},
+      owner = noOwner,
+    }: {
+      claim?: Claim;
+      stream?: number;
+      isRead?: boolean;
+      isBackground?: boolean;
+      owner?: Owner;
+    } = {},
   ): void {
     const { counters, cachePolicy, chunks } = this.#deps;
     counters.mapRecords += 1;
     let bodyBytes = 0;
     for (const part of parts) bodyBytes += part.length;
     cachePolicy.add(bodyBytes, isRead);
-    const record = { type: recordType.map, parts, bodyBytes, chunk, claim, stream, isBackground };
+    const record = {
+      type: recordType.map,
+      parts,
+      bodyBytes,
+      chunk,
+      owner,
+      claim,
+      stream,
+      isBackground,
+    };
     chunks.appendRecord(record, (location) => done(location !== null, location));
   }
 

@@ -13,6 +13,10 @@ export class StoreCounters {
   markLookUps = 0;
   sweptChunks = 0;
   sweptBytes = 0;
+  releasedChunks = 0;
+  releasedBytes = 0;
+  /** What may have become garbage, and was left to mark and sweep. */
+  unreleasedBytes = 0;
   /** Copied by the segment cleaner. */
   cleanerCopiedBytes = 0;
   flushes = 0;

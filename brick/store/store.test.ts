@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { chunkKey } from "../chunk/key.ts";
+import { noOwner } from "../chunk/owner.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { keyName } from "./index/chunk-index.ts";
 import { chunkKvKey } from "./index/store-keys.ts";
@@ -105,15 +106,15 @@ test("a small chunk that is logged again without a look-up protects its first co
   await first.close();
   const store = await openStore(platform);
   store.protection.advanceTo(5);
-  assert.equal(store.chunks.protectIfCached(chunk.key), false);
+  assert.equal(store.chunks.protectIfCached(chunk.key, noOwner), false);
   await new Promise((resolve) => store.mapRecords.append([bytes], chunk, resolve));
   assert.equal(store.space().chunkCount, 1);
   // A round of garbage collection that marks nothing.
   const pace = { stepChunks: 100, rest: async () => {}, mayGoOn: () => true };
-  await store.marks.take(5, [], []);
+  await store.marks.take(5, []);
   assert.ok(await store.marks.check(5, pace));
   assert.ok(await store.marks.sweep({ epoch: 5, before: 4 }, pace, () => false));
-  assert.equal(store.chunks.protectIfCached(chunk.key), true);
+  assert.equal(store.chunks.protectIfCached(chunk.key, noOwner), true);
 });
 
 function collector(records: Buffer[]): StoreParticipant {

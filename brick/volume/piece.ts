@@ -1,3 +1,4 @@
+import type { OwnedKey } from "../chunk/owner.ts";
 import type { ChunkPart } from "../map/table/grain.ts";
 import type { BrickNumber } from "../sizes.ts";
 
@@ -30,7 +31,7 @@ export interface Piece {
   group?: readonly Piece[];
 }
 
-export interface ReferencedPart extends ChunkPart {
-  readonly key: Buffer;
+/** A part of a chunk, as the source of a copy names it. */
+export interface ReferencedPart extends ChunkPart, OwnedKey {
   readonly holders: readonly BrickNumber[];
 }

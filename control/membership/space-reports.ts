@@ -36,7 +36,14 @@ function usedStepBytes(capacityBytes: number): number {
 }
 
 function hasChanged(known: SpacePressure, reported: SpacePressure, capacityBytes: number): boolean {
-  const flags = ["short", "throttled", "reclaiming", "outOfSpace", "counting"] as const;
+  const flags = [
+    "short",
+    "throttled",
+    "reclaiming",
+    "outOfSpace",
+    "counting",
+    "ignoresReleases",
+  ] as const;
   if (flags.some((flag) => known[flag] !== reported[flag])) return true;
   const stepBytes = Math.max(
     garbageStepShare * (capacityBytes - reported.storedBytes),

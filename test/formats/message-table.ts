@@ -5,7 +5,7 @@ import {
   chunkSharedMessage,
 } from "../../brick/chunk/chunk-messages.ts";
 import { chunkHealMessage } from "../../brick/chunk/heal-messages.ts";
-import { chunkMarkMessage } from "../../brick/chunk/mark-messages.ts";
+import { chunkMarkMessage, chunkReleaseMessage } from "../../brick/chunk/mark-messages.ts";
 import { chunkPutsMessage } from "../../brick/chunk/puts-messages.ts";
 import { chunkSlicesMessage } from "../../brick/chunk/slice-messages.ts";
 import { keyGetMessage, keyGoneMessage, keyPutMessage } from "../../brick/crypt/key-messages.ts";
@@ -95,6 +95,7 @@ export const brickMessages = {
   chunkHas: chunkHasMessage,
   chunkCopy: chunkCopyMessage,
   chunkMark: chunkMarkMessage,
+  chunkRelease: chunkReleaseMessage,
   chunkSlices: chunkSlicesMessage,
   chunkHeal: chunkHealMessage,
   chunkPuts: chunkPutsMessage,

@@ -46,9 +46,9 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     },
     {
       name: "coding: no garbage collection follows",
-      file: "brick/upkeep/rewrite/grain-rewriter.ts",
-      text: "releasedBytes += releasedBytesOf(source, stored);",
-      instead: "releasedBytes += 0;",
+      file: "brick/map/replica/apply-entry.ts",
+      text: "if (old) replica.effects.replaced(",
+      instead: "if (false) replica.effects.replaced(",
       scenario: atRest,
     },
     {

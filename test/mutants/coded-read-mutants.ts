@@ -6,7 +6,7 @@ export const codedReadMutants: readonly Mutant[] = [
     {
       name: "two failed searches mean a loss even if they were for different codes",
       file: "brick/volume/gateway/gateway-reads.ts",
-      text: "const name = searchName(extent);",
+      text: "const name = lossName(extent);",
       instead: 'const name = extent.key.toString("latin1");',
       scenario: "a chunk that changes its form twice during a read is not reported as lost",
     },

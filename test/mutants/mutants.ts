@@ -150,8 +150,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: "a repeated put is answered before the chunk is flushed",
     file: "brick/store/chunk-store.ts",
-    text: "this.#pending.join(name, (isThere) => done(isThere ? deduplicated : this.#refusal(purpose)));",
-    instead: "this.#answer(done, deduplicated);",
+    text: "this.#pending.join(name, (isThere) => {",
+    instead: "this.#answer(done, deduplicated);\nvoid ((isThere) => {",
     caughtBy: [...storeTests, ...crashTests],
   },
   {

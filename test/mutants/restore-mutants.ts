@@ -30,7 +30,7 @@ export const restoreMutants: readonly Mutant[] = [
     {
       name: "an unmap of grains that are still in the backup is left out",
       file: "brick/volume/gateway/piece-write.ts",
-      text: "const isKnown = this.#owner.attached.restoring === null;",
+      text: "const isKnown = this.#command.attached.restoring === null;",
       instead: "const isKnown = true;",
       scenario: ownData,
     },

@@ -256,7 +256,7 @@ const collecting = inFile("test/sim/rules/garbage.test.ts", [
   {
     name: "a PUT does not protect an existing chunk",
     file: "brick/store/chunk-store.ts",
-    text: "protection.protect(chunk.key, known, true);",
+    text: "protection.protect(chunk.key, owner, known);\n      this.#countDedup(chunk.lengthBytes);",
     instead: "",
     scenario: "GC does not delete a garbage chunk that a new write deduplicates against",
   },

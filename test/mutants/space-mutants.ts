@@ -79,7 +79,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "marks: the sweep ignores when a chunk was last protected",
       file: "brick/store/upkeep/marks.ts",
-      text: " || protection.isProtectedSince(before, entry)",
+      text: "protection.isProtectedSince(before, entry) || ",
       instead: "",
       scenario: "no operation that races with garbage collection loses a chunk",
     },
@@ -110,7 +110,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: shared chunks are split",
       file: "brick/store/chunk-store.ts",
-      text: "entry?.shared === true",
+      text: "entry?.owner === noOwner",
       instead: "entry?.gcEpoch === -1",
       scenario:
         "partly overwritten chunks that a copy shares are not split, as that would cost space",
@@ -237,9 +237,9 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: the same data written again count as garbage",
-      file: "brick/map/replica/apply-entry.ts",
-      text: " || haveSameExtents(made, old)) return;",
-      instead: ") return;",
+      file: "brick/upkeep/gc/releaser.ts",
+      text: "if (others.some((part) => part.holders.includes(brick))) continue;",
+      instead: "",
       scenario: "rewriting identical data is not counted as garbage",
     },
   ]),

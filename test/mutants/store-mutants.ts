@@ -10,8 +10,8 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: "a small write that repeats a chunk does not protect it",
     file: "brick/store/chunk-store.ts",
-    text: "protection.protect(chunk.key, known);",
-    instead: "",
+    text: "protection.protect(chunk.key, owner, known);\n      return;",
+    instead: "return;",
     caughtBy: ["brick/store/store.test.ts"],
     scenario: "a small chunk that is logged again without a look-up protects its first copy",
   },

@@ -1,5 +1,5 @@
 import { assert } from "../../assert.ts";
-import { chunkKeyBytes } from "../../chunk/key.ts";
+import { type OwnedKey, ownedKeyBytes, readOwnedKey, writeOwnedKey } from "../../chunk/owner.ts";
 import { type BrickNumber, KiB } from "../../sizes.ts";
 import {
   decodeGrain,
@@ -41,8 +41,7 @@ export interface EntryTail {
 export type DroppedKey = Pick<GrainKey, "grain" | "generation">;
 
 /** The bricks that hold a chunk, for the record with this key in the entry's branch. */
-export interface Hint extends Pick<GrainKey, "grain" | "generation"> {
-  readonly key: Buffer;
+export interface Hint extends Pick<GrainKey, "grain" | "generation">, OwnedKey {
   readonly holders: readonly BrickNumber[];
 }
 
@@ -66,8 +65,8 @@ const droppedKeysMax = 1024;
 const droppedKeyBytes = 10;
 /** The most hints in one `rehint` entry. */
 export const hintsMax = 128;
-/** The encoded size of a hint: grain[6], generation[4], holders[8 x 2], key[32]. */
-const hintBytes = droppedKeyBytes + 2 * holdersMax + chunkKeyBytes;
+/** The encoded size of a hint: grain[6], generation[4], holders[8 x 2], key[32], owner[8]. */
+const hintBytes = droppedKeyBytes + 2 * holdersMax + ownedKeyBytes;
 /** The size of each item that `partCount` counts. Those of an unmap are its bitmap's bytes. */
 const partBytes: Partial<Record<EntryKind, number>> = {
   group: groupPartBytes,
@@ -77,7 +76,7 @@ const partBytes: Partial<Record<EntryKind, number>> = {
 };
 /** The header of a preserved record: grain[6], length[2]. Rewritten ones prepend generation[6]. */
 const preservedHeadBytes = 8;
-export const preservedBytesMax = 256 * KiB;
+export const preservedBytesMax = 288 * KiB;
 // An atomic group cannot be split, so the old records of all its grains must fit one entry.
 assert(groupPartsMax * (preservedHeadBytes + grainRecordBytesMax) <= preservedBytesMax);
 export const tailBytesMax = droppedKeysMax * droppedKeyBytes + preservedBytesMax;
@@ -120,9 +119,10 @@ export function writeTail(out: Buffer, tail: EntryTail, from: number): number {
     at = out.writeUIntBE(grain, at, 6);
     at = out.writeUInt32BE(generation, at);
   }
-  for (const { grain, generation, holders, key } of tail.hints) {
+  for (const hint of tail.hints) {
+    const { grain, generation, holders } = hint;
     at = writeHolders(out, holders, out.writeUInt32BE(generation, out.writeUIntBE(grain, at, 6)));
-    at += key.copy(out, at);
+    at = writeOwnedKey(out, hint, at);
   }
   if (hidden !== null) at += hidden.copy(out, at);
   for (const { grain, record } of preserved) at = writeRecord(out, grain, record, at);
@@ -179,10 +179,10 @@ function readHints(bytes: Buffer): Hint[] | null {
   const hints: Hint[] = [];
   for (let at = 0; at < bytes.length; at += hintBytes) {
     const holders = readHolders(bytes, at + droppedKeyBytes);
-    const key = bytes.subarray(at + hintBytes - chunkKeyBytes, at + hintBytes);
-    if (holders === null || key.equals(zeroKey)) return null;
+    const chunk = readOwnedKey(bytes, at + hintBytes - ownedKeyBytes);
+    if (holders === null || chunk === null || chunk.key.equals(zeroKey)) return null;
     const [grain, generation] = [bytes.readUIntBE(at, 6), bytes.readUInt32BE(at + 6)];
-    hints.push({ grain, generation, holders, key });
+    hints.push({ grain, generation, holders, ...chunk });
   }
   return hints;
 }

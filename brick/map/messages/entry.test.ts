@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noOwner } from "../../chunk/owner.ts";
 import { encodeGrain } from "../table/grain.ts";
 import { chunksOf, decodeEntry, type Entry, encodeEntryHead } from "./entry.ts";
 import { emptyTail } from "./entry-tail.ts";
@@ -22,6 +23,7 @@ const entry: Entry = {
   chunkSector: 0x10,
   chunkSectors: 0x40,
   key,
+  owner: noOwner,
   holders: [1, 2],
   ...emptyTail,
   clusterTimeMs: 0x0e,
@@ -30,7 +32,13 @@ const entry: Entry = {
   inline: null,
 };
 
-const write: Entry = { ...entry, kind: "write", chunkSector: 0, chunkSectors: 2 };
+const write: Entry = {
+  ...entry,
+  kind: "write",
+  owner: 0x0a0b0c0d0e0f,
+  chunkSector: 0,
+  chunkSectors: 2,
+};
 
 const head = (kind: string, part: string) =>
   `01${kind}0000 0102 02 00 0000000a 00000005 0000000000000007 0000000000000006
@@ -42,13 +50,16 @@ const head = (kind: string, part: string) =>
   );
 
 test("write and chunk-reference log entries encode to their golden bytes", () => {
-  assert.equal(encodeEntryHead(entry, 6, false).toString("hex"), head("06", "1040"));
+  assert.equal(
+    encodeEntryHead(entry, 6, false).toString("hex"),
+    `${head("06", "1040")}0000000000000000`,
+  );
   const bytes = encodeEntryHead(write, 6, false);
-  assert.equal(bytes.toString("hex"), head("01", "0000"));
+  assert.equal(bytes.toString("hex"), `${head("01", "0000")}00000a0b0c0d0e0f`);
   for (const original of [entry, write]) {
     const { encoded: _, ...fields } = original;
     const decoded = decodeEntry(encodeEntryHead({ ...fields }, 6, false), 0);
-    assert.deepEqual(decoded, { entry: fields, commitOp: 6, endBytes: 152 });
+    assert.deepEqual(decoded, { entry: fields, commitOp: 6, endBytes: 160 });
   }
 });
 
@@ -62,6 +73,7 @@ test("a chunk-reference entry is refused if it has a bad range, inline data or p
     ["with inline bytes", 2, 1],
     ["of an unknown kind", 1, 12],
     ["with parts", 149, 2],
+    ["with an owner", 159, 1],
   ];
   for (const [what, at, value] of wrong) {
     const bytes = Buffer.from(encodeEntryHead({ ...entry }, 6, false));
@@ -74,11 +86,29 @@ test("a chunk-reference entry is refused if it has a bad range, inline data or p
 const record = encodeGrain({
   op: 3,
   generation: 2,
-  extents: [{ firstSector: 0, sectorCount: 4, chunkSector: 0, chunkSectors: 4, key, holders: [3] }],
+  extents: [
+    {
+      firstSector: 0,
+      sectorCount: 4,
+      chunkSector: 0,
+      chunkSectors: 4,
+      key,
+      owner: noOwner,
+      holders: [3],
+    },
+  ],
 });
 const bare = { grainCount: 0, firstSector: 0, sectorCount: 0, chunkSector: 0, chunkSectors: 0 };
 const preserving: Entry = { ...write, preserved: [{ grain: 0x0607, record }] };
-const unmap: Entry = { ...entry, ...bare, kind: "unmap", grainCount: 9, key: null, holders: [] };
+const unmap: Entry = {
+  ...entry,
+  ...bare,
+  kind: "unmap",
+  grainCount: 9,
+  key: null,
+  owner: noOwner,
+  holders: [],
+};
 const hiding: Entry = { ...unmap, hidden: Buffer.of(0x80, 0x80) };
 const drop: Entry = {
   ...unmap,
@@ -95,7 +125,7 @@ const rewrite: Entry = {
   dropped: [],
   rewritten: [{ generation: 4, record }],
 };
-const hint = { grain: 0x0607, generation: 4, holders: [3, 0x0102], key };
+const hint = { grain: 0x0607, generation: 4, owner: 0x0a0b0c0d0e0f, holders: [3, 0x0102], key };
 const rehint: Entry = { ...drop, kind: "rehint", dropped: [], hints: [hint] };
 
 test("a rehint is refused without hints, with too many, or with one for zeros", () => {
@@ -105,14 +135,17 @@ test("a rehint is refused without hints, with too many, or with one for zeros", 
 });
 
 test("the variable-length tail of an entry round-trips, and is refused if truncated", () => {
-  const tailOf = (entry: Entry) => encodeEntryHead({ ...entry }, 6, false).toString("hex", 152);
+  const tailOf = (entry: Entry) => encodeEntryHead({ ...entry }, 6, false).toString("hex", 160);
   const recordHex = record.toString("hex");
-  assert.equal(tailOf(preserving), `0000000006070048${recordHex}`);
-  assert.equal(tailOf(rewrite), `0000000000040048${recordHex}`);
+  assert.equal(tailOf(preserving), `0000000006070050${recordHex}`);
+  assert.equal(tailOf(rewrite), `0000000000040050${recordHex}`);
   assert.equal(tailOf(hiding), "8080");
   assert.equal(tailOf(drop), "00000000060700000004000000000608ffffffff");
   const holdersHex = "00030102".padEnd(32, "0");
-  assert.equal(tailOf(rehint), `00000000060700000004${holdersHex}${key.toString("hex")}`);
+  assert.equal(
+    tailOf(rehint),
+    `00000000060700000004${holdersHex}${key.toString("hex")}00000a0b0c0d0e0f`,
+  );
   for (const entry of [preserving, unmap, hiding, drop, rewrite, rehint]) {
     const bytes = encodeEntryHead({ ...entry }, 6, false);
     const decoded = decodeEntry(Buffer.concat([Buffer.alloc(3), bytes, Buffer.alloc(9)]), 3);
@@ -139,8 +172,8 @@ test("an entry's chunk list includes chunks of the records it preserves for snap
 
 test("a log entry with a malformed tail is refused", () => {
   const wrong: [string, Entry, number, number][] = [
-    ["a preserved record of another length", preserving, 152 + 7, 0x47],
-    ["a preserved record that is none", preserving, 152 + 8, 9],
+    ["a preserved record of another length", preserving, 160 + 7, 0x47],
+    ["a preserved record that is none", preserving, 160 + 8, 9],
     ["more preserved bytes than there are", preserving, 95, 0x51],
     ["bits for other grains than the unmap has", hiding, 75, 8],
     ["a drop without keys", { ...drop, dropped: [] }, 0, 1],

@@ -1,5 +1,7 @@
 import { assert } from "../../assert.ts";
+import { noOwner, type Owner, readOwner } from "../../chunk/owner.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
+import { writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, sectorsPerGrain } from "../../sizes.ts";
 import { decodeGrain, hasChunk, holdersMax, isPart, withKeyDomain } from "../table/grain.ts";
 import { type HeldChunk, partsOf, type StoredPart } from "../table/stored-parts.ts";
@@ -46,6 +48,7 @@ export interface Entry extends EntryTail {
   readonly chunkSectors: number;
   /** The chunk's 32-byte key. Null unless `kind` is write or reference. */
   readonly key: Buffer | null;
+  readonly owner: Owner;
   holders: readonly BrickNumber[];
   /** For a write or a reference, the chunk's encryption key domain (see `Extent`). */
   readonly keyDomain?: number | undefined;
@@ -91,12 +94,12 @@ function chunksIn(records: readonly { readonly record: Buffer }[]): HeldChunk[] 
 
 /** The chunks that the entry names, except in preserved records. A hint may name a fragment. */
 export function newChunksOf(entry: Entry): readonly HeldChunk[] {
-  const { key, holders, parts, hints, rewritten } = entry;
+  const { key, owner, holders, parts, hints, rewritten } = entry;
   if (hints.length > 0) return hints;
   if (rewritten.length > 0) return chunksIn(rewritten);
-  const chunks = key === null ? [] : [{ key, holders }];
+  const chunks = key === null ? [] : [{ key, owner, holders }];
   for (const part of parts) {
-    if (part.key !== null) chunks.push({ key: part.key, holders: part.holders });
+    if (part.key !== null) chunks.push({ key: part.key, owner: part.owner, holders: part.holders });
   }
   return chunks;
 }
@@ -106,7 +109,7 @@ export function originOf({ branch, grain, firstSector, sequence }: Entry) {
   return { branch, grain, firstSector, sequence };
 }
 
-export const entryHeadBytes = 152;
+export const entryHeadBytes = 160;
 /** The maximum size of an encoded entry, not counting its inline chunk. */
 export const entryBytesMax = entryHeadBytes + tailBytesMax;
 const entryVersion = 1;
@@ -115,7 +118,7 @@ const flagInlineStored = 2;
 const grainsPerUnmapMax = 1024;
 
 /**
- * The head of an entry, version 1, big-endian, 152 bytes, on the wire and in the log alike. Its
+ * The head of an entry, version 1, big-endian, 160 bytes, on the wire and in the log alike. Its
  * tail (entry-tail.ts) and then its inline chunk follow it:
  *
  *     0 version[1] kind[1] flags[1] zero[1]   4 shard[2] holderCount[1] zero[1]
@@ -124,11 +127,12 @@ const grainsPerUnmapMax = 1024;
  *     72 grainCount[4] firstSector[1] sectorCount[1] chunkSector[1] chunkSectors[1]
  *     80 zero[2] clusterTime[6]
  *     88 gcEpoch[4] recordBytes[4]   96 holders[8 x 2]   112 key[32]
- *     144 inlineBytes[4] partCount[2] keyDomain[2]
+ *     144 inlineBytes[4] partCount[2] keyDomain[2]   152 owner[8]
  *
  * flags: 1 the inline chunk follows the head; 2 it is left out, being in the chunk store.
  * `chunkSector` and `chunkSectors` are zero in all kinds but a reference, `keyDomain` in all but a
- * write and a reference. `commitOp` is the primary's commit point when the entry was sent.
+ * write and a reference, `owner` in all but a write. `commitOp` is the primary's commit point when
+ * the entry was sent.
  */
 export function encodeEntryHead(entry: Entry, commitOp: number, withInline: boolean): Buffer {
   const { encoded, view } = entry;
@@ -176,6 +180,7 @@ function writeEntryHead(entry: Entry, commitOp: number, withInline: boolean): Bu
   head.writeUInt32BE(entry.inlineBytes, 144);
   if (entry.keyDomain !== undefined) head.writeUInt16BE(entry.keyDomain, 150);
   head.writeUInt16BE(partCount, 148);
+  writeUint64(head, entry.owner, 152);
   if (tailBytes > 0) assert(writeTail(head, entry, entryHeadBytes) === head.length);
   return head;
 }
@@ -221,6 +226,8 @@ export function decodeEntry(bytes: Buffer, at: number): DecodedEntry | null {
   const refers = kind === "reference";
   const keyDomain = head.readUInt16BE(150);
   if (keyDomain !== 0 && kind !== "write" && !refers) return null;
+  const owner = readOwner(head, 152);
+  if (owner === null || (owner !== noOwner && kind !== "write")) return null;
   const hasKey = kind === "write" || refers;
   const part = refers
     ? { chunkSector: head[78]!, chunkSectors: head[79]! }
@@ -252,6 +259,7 @@ export function decodeEntry(bytes: Buffer, at: number): DecodedEntry | null {
     chunkSectors: part.chunkSectors,
     // Copied: a slice would keep the whole received buffer in memory.
     key: hasKey ? Buffer.from(head.subarray(112, 144)) : null,
+    owner,
     holders,
     ...tail,
     clusterTimeMs: head.readUIntBE(82, 6),

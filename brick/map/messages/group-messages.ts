@@ -28,7 +28,7 @@ export interface MapGroupRequest {
  * The encoding of a `MapGroupRequest`: a 48-byte header, then the parts. Big-endian, in bytes:
  *
  *      version[1] = 1, partCount[1] (1..17), shard[2], view[8], branch[6], zero[2], epoch[8],
- *      sequence[8], lowWater[8], gcEpoch[4], parts[partCount x 64] as in an entry
+ *      sequence[8], lowWater[8], gcEpoch[4], parts[partCount x 72] as in an entry
  */
 const headBytes = 48;
 const version = 1;

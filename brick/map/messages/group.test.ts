@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { noOwner } from "../../chunk/owner.ts";
 import { changesOf, chunksOf, decodeEntry, type Entry, encodeEntryHead } from "./entry.ts";
 import { emptyTail } from "./entry-tail.ts";
 import { type GroupPart, groupPartBytes, groupPartsMax } from "./group.ts";
@@ -15,6 +16,7 @@ const written: GroupPart = {
   chunkSector: 0,
   chunkSectors: 8,
   key,
+  owner: noOwner,
   holders: [1, 2],
   isHandoff: false,
 };
@@ -53,6 +55,7 @@ const entry: Entry = {
   chunkSector: 0,
   chunkSectors: 0,
   key: null,
+  owner: noOwner,
   holders: [],
   ...emptyTail,
   parts,
@@ -75,15 +78,17 @@ const request = {
 const hex = (text: string) => text.replaceAll(/\s/g, "");
 const noHolders = "0000 0000 0000 0000 0000 0000 0000 0000";
 const partsHex = hex(`
-  000000000607 00 00 78 08 00 08 00 00 0000 0001 0002 0000 0000 0000 0000 0000 0000 ${"cd".repeat(32)}
-  000000000609 00 00 00 80 00 80 00 01 0000 ${noHolders} ${"00".repeat(32)}
-  00000000060a 01 00 00 08 00 10 00 00 0000 0001 0002 0000 0000 0000 0000 0000 0000 ${"cd".repeat(32)}`);
+  000000000607 00 00 78 08 00 08 00 00 0000 0001 0002 0000 0000 0000 0000 0000 0000
+  0000000000000000 ${"cd".repeat(32)}
+  000000000609 00 00 00 80 00 80 00 01 0000 ${noHolders} ${"00".repeat(40)}
+  00000000060a 01 00 00 08 00 10 00 00 0000 0001 0002 0000 0000 0000 0000 0000 0000
+  0000000000000000 ${"cd".repeat(32)}`);
 
 test("a multi-grain write (group) encodes to its golden bytes, in the log and on the wire", () => {
   const head = hex(`01 07 00 00 0102 00 00 0000000a 00000005 0000000000000007 0000000000000006
     0000000000000304 000000000000000b 000000000000000c 000000000000000d 0000000000000607
     00000000 00 00 00 00 000000000000000e 0000000f 00000000 ${noHolders} ${"00".repeat(32)}
-    00000000 0003 0000`);
+    00000000 0003 0000 0000000000000000`);
   const bytes = encodeEntryHead({ ...entry }, 6, false);
   assert.equal(bytes.toString("hex"), head + partsHex);
   const more = Buffer.concat([Buffer.alloc(5), bytes, Buffer.alloc(9)]);
@@ -121,7 +126,8 @@ test("a malformed multi-grain write is refused, as a log entry and as a request"
     ["past the end of the grain", 0, 9, Buffer.of(9)],
     ["past the end of its chunk", 2, 11, Buffer.of(7)],
     ["an unmap that says where in a chunk", 1, 10, Buffer.of(1)],
-    ["a chunk whose key is that of zeros", 0, 32, Buffer.alloc(32)],
+    ["a chunk whose key is that of zeros", 0, 40, Buffer.alloc(32)],
+    ["a handoff with an owner", 2, 39, Buffer.of(1)],
   ];
   for (const [what, index, at, bytes] of wrong) {
     assert.deepEqual(bothWith(index, at, bytes), [null, null], what);
@@ -197,10 +203,10 @@ test("a multi-grain entry lists one change per part and one chunk per written pa
     parts: [written, unmapped, { ...handoff, key: secondKey, holders: [3] }],
   };
   assert.deepEqual(chunksOf(two), [
-    { key, holders: [1, 2] },
-    { key: secondKey, holders: [3] },
+    { key, owner: noOwner, holders: [1, 2] },
+    { key: secondKey, owner: noOwner, holders: [3] },
   ]);
-  const hints = [{ grain: 1, generation: 0, key, holders: [4] }];
+  const hints = [{ grain: 1, generation: 0, key, owner: noOwner, holders: [4] }];
   const rehint = { ...entry, kind: "rehint" as const, hints, parts: [] };
   assert.deepEqual(chunksOf(rehint), hints);
   assert.deepEqual(changesOf(rehint), []);

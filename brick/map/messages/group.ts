@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../sizes.ts";
 import {
   type Extent,
@@ -22,6 +23,7 @@ export interface MapChange {
   readonly chunkSectors: number;
   /** The chunk's key, or null for an unmap. */
   readonly key: Buffer | null;
+  readonly owner: Owner;
   /**
    * Only for an unmap in a clone: a bitmap with one bit per grain. A bit is set if the clone's
    * origin has data in that grain, which the unmap must hide.
@@ -88,7 +90,7 @@ export function readGroupParts(bytes: Buffer, at: number, count: number): GroupP
     const extents = readExtents(bytes, from + 8, 1);
     const isHandoff = bytes[from + 6]!;
     if (extents === null || isHandoff > 1 || bytes[from + 7] !== 0) return null;
-    if (!isAsWritten(extents[0]!)) return null;
+    if (!isAsWritten(extents[0]!) || (isHandoff && extents[0]!.owner !== noOwner)) return null;
     parts.push(groupPart(bytes.readUIntBE(from, 6), extents[0]!, isHandoff === 1));
   }
   return isGroup(parts) ? parts : null;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { noOwner } from "../../chunk/owner.ts";
 import type { Extent } from "../table/grain.ts";
 import * as messages from "./map-messages.ts";
 
@@ -32,8 +33,8 @@ const write: fc.Arbitrary<messages.MapWriteRequest> = fc
     fc.integer({ min: 1, max: 1024 }),
   )
   .map(([request, range, kind, count]) => {
-    const whole = { ...request, ...range, grainCount: 0, part: null, inline: null };
-    if (kind === "stored") return whole;
+    const whole = { ...request, ...range, grainCount: 0, owner: noOwner, part: null, inline: null };
+    if (kind === "stored") return { ...whole, owner: request.epoch };
     if (kind === "part") {
       const chunkSector = count % (129 - range.sectorCount);
       return { ...whole, part: { chunkSector, chunkSectors: 128 } };
@@ -66,7 +67,7 @@ const extents: fc.Arbitrary<Extent[]> = fc
     sectors
       .sort((a, b) => a - b)
       .map((firstSector) => ({ firstSector, sectorCount: 1 }))
-      .map((range) => ({ ...range, chunkSector, chunkSectors: 128, key, holders })),
+      .map((range) => ({ ...range, chunkSector, chunkSectors: 128, key, owner: noOwner, holders })),
   );
 const lookupReply: fc.Arbitrary<messages.MapLookupReply> = fc
   .tuple(
@@ -152,6 +153,7 @@ const goldenWrite: messages.MapWriteRequest = {
   sectorCount: 1,
   key: Buffer.alloc(32, 0xcd),
   part: null,
+  owner: 0x0a0b0c0d0e0f,
   holders: [1, 2],
   inline: [Buffer.alloc(512, 0xee)],
   gcEpoch: 0x0e,
@@ -163,26 +165,28 @@ test("every address map message encodes to its golden bytes", () => {
   const head = "0102 000000000000000a 000000000304";
   const twoHolders = "0001 0002 0000 0000 0000 0000 0000 0000";
   const key = "cd".repeat(32);
+  const owner = "00000a0b0c0d0e0f";
   assert.equal(
     hex(encodeMapWrite(goldenWrite)),
     bytes(
       `01 03 ${head} 000000000607 0000 08 01`,
       "000000000000000b 000000000000000c 000000000000000d 00 00 0000 0000000e",
-      twoHolders + key + "ee".repeat(512),
+      twoHolders + owner + key + "ee".repeat(512),
     ),
   );
   const part = { chunkSector: 0x10, chunkSectors: 0x40 };
   assert.equal(
-    hex(encodeMapWrite({ ...goldenWrite, inline: null, part })),
+    hex(encodeMapWrite({ ...goldenWrite, owner: noOwner, inline: null, part })),
     bytes(
       `01 05 ${head} 000000000607 0000 08 01`,
       "000000000000000b 000000000000000c 000000000000000d 00 00 0000 0000000e",
-      `${twoHolders + key}10 40 000000000000`,
+      `${twoHolders} 0000000000000000 ${key}10 40 000000000000`,
     ),
   );
   const run = {
     key: null,
     inline: null,
+    owner: noOwner,
     holders: [],
     grainCount: 3,
     firstSector: 0,
@@ -193,7 +197,7 @@ test("every address map message encodes to its golden bytes", () => {
     bytes(
       `01 00 ${head} 000000000607 0003 00 00`,
       "000000000000000b 000000000000000c 000000000000000d 00 00 0000 0000000e",
-      "00".repeat(48),
+      "00".repeat(56),
     ),
   );
   const { shard, view, branch, epoch, sequence, lowWater, grain, holders } = goldenWrite;
@@ -211,7 +215,7 @@ test("every address map message encodes to its golden bytes", () => {
     hex(encodeMapCancel({ ...common, sequence, lowWater })),
     bytes(`01 00 ${head} 000000000000 000000000000000b 000000000000000c 000000000000000d`),
   );
-  const chunk = { key: Buffer.alloc(32, 0xcd), holders };
+  const chunk = { key: Buffer.alloc(32, 0xcd), owner: 0x0a0b0c0d0e0f, holders };
   assert.equal(
     hex(encodeMapReply({ status: "no_space", view, holders })),
     bytes("01 04 0000 000000000000000a", twoHolders),
@@ -224,7 +228,7 @@ test("every address map message encodes to its golden bytes", () => {
     bytes(
       "01 00 0000 000000000000000a 00000005 00000002 00000001 00000001",
       "000000000607 0001 02 03 04 08 00 00 0000",
-      twoHolders + key,
+      twoHolders + owner + key,
       "000000000608 06 07",
     ),
   );
@@ -235,7 +239,15 @@ test("a write request carries its chunk's encryption key domain; an unmap carrie
   assert.equal(body.toString("hex", 54, 56), "1234");
   assert.equal(decodeMapWrite(body)!.keyDomain, 0x1234);
   assert.equal("keyDomain" in decodeMapWrite(Buffer.concat(encodeMapWrite(goldenWrite)))!, false);
-  const nothing = { ...goldenWrite, key: null, part: null, inline: null, holders: [], gcEpoch: 0 };
+  const nothing = {
+    ...goldenWrite,
+    key: null,
+    part: null,
+    inline: null,
+    owner: noOwner,
+    holders: [],
+    gcEpoch: 0,
+  };
   const unmap = Buffer.concat(encodeMapWrite(nothing));
   assert.notEqual(decodeMapWrite(unmap), null);
   unmap[55] = 1;
@@ -257,6 +269,7 @@ test("a malformed write is refused", () => {
     ["an epoch beyond exact numbers", 28, 0x20],
     ["codec", 52, 1],
     ["a holder after the end", 75, 1],
+    ["an owner beyond exact numbers", 76, 0x20],
   ];
   for (const [what, at, value] of wrong) {
     const bytes = Buffer.from(body);
@@ -265,6 +278,7 @@ test("a malformed write is refused", () => {
   }
   const run = {
     key: null,
+    owner: noOwner,
     inline: null,
     firstSector: 0,
     sectorCount: 0,
@@ -279,15 +293,18 @@ test("a malformed write is refused", () => {
 
 test("a write that references an invalid sector range of a chunk is refused", () => {
   const part = { chunkSector: 3, chunkSectors: 4 };
-  const body = Buffer.concat(encodeMapWrite({ ...goldenWrite, inline: null, part }));
+  const body = Buffer.concat(
+    encodeMapWrite({ ...goldenWrite, owner: noOwner, inline: null, part }),
+  );
   assert.deepEqual(decodeMapWrite(body)?.part, part);
   const wrong: [string, number, number][] = [
     ["of an unmap", 1, 4],
     ["with the chunk's bytes", 1, 7],
-    ["past the end of the chunk", 108, 4],
-    ["of a chunk of no sectors", 109, 0],
-    ["of a chunk longer than a grain", 109, 129],
-    ["reserve", 115, 1],
+    ["past the end of the chunk", 116, 4],
+    ["of a chunk of no sectors", 117, 0],
+    ["of a chunk longer than a grain", 117, 129],
+    ["reserve", 123, 1],
+    ["with an owner", 83, 1],
   ];
   for (const [what, at, value] of wrong) {
     const bytes = Buffer.from(body);
@@ -305,13 +322,13 @@ test("encoding and decoding a write does not copy its inline chunk", () => {
 
 test("a look-up reply with grains out of order or out of range is refused", () => {
   const place = { firstSector: 0, sectorCount: 1, chunkSector: 0, chunkSectors: 1 };
-  const extents = [{ ...place, key: Buffer.alloc(32, 1), holders: [] }];
+  const extents = [{ ...place, key: Buffer.alloc(32, 1), owner: noOwner, holders: [] }];
   const grains = new Map([7, 9].map((grain) => [grain, extents]));
   const body = Buffer.concat(
     encodeLookupReply({ status: "ok", view: 1, generation: 1, coveredCount: 3, grains }),
   );
   assert.notEqual(decodeLookupReply(body), null);
-  const second = 28 + 64 + 5;
+  const second = 28 + 72 + 5;
   for (const [at, value] of [
     [second, 10],
     [second, 7],
@@ -326,7 +343,14 @@ test("a look-up reply with grains out of order or out of range is refused", () =
 });
 
 test("a range that ends at grain 2^48 is refused, since no table can be scanned for it", () => {
-  const run = { key: null, inline: null, firstSector: 0, sectorCount: 0, grainCount: 4 };
+  const run = {
+    key: null,
+    owner: noOwner,
+    inline: null,
+    firstSector: 0,
+    sectorCount: 0,
+    grainCount: 4,
+  };
   const unmap = Buffer.concat(encodeMapWrite({ ...goldenWrite, ...run }));
   const asked = { ...goldenWrite, firstGrain: 0, grainCount: 4, isHandoff: false };
   const lookup = Buffer.concat(messages.encodeMapLookup(asked));

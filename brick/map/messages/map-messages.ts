@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { noOwner, type Owner, readOwner } from "../../chunk/owner.ts";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
@@ -38,6 +39,8 @@ export interface MapWriteRequest {
   sectorCount: number;
   /** The chunk's key, or null for an unmap. */
   key: Buffer | null;
+  /** An unmap and a reference have none. */
+  owner: Owner;
   /** Set when reusing part of an existing chunk. Null if the chunk is exactly these sectors. */
   part: ChunkPart | null;
   holders: readonly BrickNumber[];
@@ -143,18 +146,18 @@ export const lookupGrainsMax = 2 ** 24;
 const version = 1;
 
 /**
- * The encoding of a write or unmap request: 108 bytes, then optional data according to the flags.
+ * The encoding of a write or unmap request: 116 bytes, then optional data according to the flags.
  * Field sizes are in bytes, and all messages are big-endian:
  *
  *      version[1] = 1, flags[1], shard[2], view[8], branch[6], grain[6], grainCount[2],
  *      firstSector[1], sectorCount[1], epoch[8], sequence[8], lowWater[8],
  *      codec[1] = 0, form[1] = 0, key domain[2] (0 without a key), gcEpoch[4],
- *      holders[8 x 2] (0 after the last), key[32] (zeros when there is none)
+ *      holders[8 x 2] (0 after the last), owner[8], key[32] (zeros when there is none)
  *
  * Flags: 1 = the request has a chunk key; 2 = the chunk's bytes follow; 4 = the map already
  * references the chunk elsewhere, and chunkSector[1], chunkSectors[1], zero[6] follow.
  */
-const writeBytes = 108;
+const writeBytes = 116;
 const flagKey = 1;
 const flagInline = 2;
 const flagPart = 4;
@@ -179,6 +182,7 @@ export function encodeMapWrite(request: MapWriteRequest): Buffer[] {
   at = out.writeUInt16BE(request.keyDomain ?? 0, at + 2);
   at = out.writeUInt32BE(request.gcEpoch, at);
   at = writeHolders(out, request.holders, at);
+  at = writeUint64(out, request.owner, at);
   at += (key ?? zeroKey).copy(out, at);
   assert(at === writeBytes);
   assert(isWriteRange(request), "a map write of no valid range");
@@ -198,8 +202,10 @@ export function decodeMapWrite(body: Buffer): MapWriteRequest | null {
   const keyDomain = body.readUInt16BE(54);
   if (keyDomain !== 0 && (flags! & flagKey) === 0) return null;
   const holders = readHolders(body, 60);
-  if (holders === null) return null;
-  const key = body.subarray(76, writeBytes);
+  const owner = readOwner(body, 76);
+  if (holders === null || owner === null) return null;
+  if (owner !== noOwner && (flags! & (flagKey | flagPart)) !== flagKey) return null;
+  const key = body.subarray(84, writeBytes);
   if (key.equals(zeroKey) !== ((flags! & flagKey) === 0)) return null;
   const received = {
     shard: body.readUInt16BE(2),
@@ -214,6 +220,7 @@ export function decodeMapWrite(body: Buffer): MapWriteRequest | null {
     lowWater: readUint64(body, 44),
     key: (flags! & flagKey) === 0 ? null : key,
     part: (flags! & flagPart) === 0 ? null : readPart(body),
+    owner,
     holders,
     inline: (flags! & flagInline) === 0 ? null : [body.subarray(writeBytes)],
     gcEpoch: body.readUInt32BE(56),

@@ -12,6 +12,7 @@ import { hidesOrigin, type MapChange } from "../messages/group.ts";
 import {
   asWhole,
   decodeGrain,
+  encodeGrain,
   type Grain,
   hasChunk,
   type LastChange,
@@ -23,13 +24,7 @@ import {
   type Unmapped,
   unmapSectors,
 } from "../table/grain.ts";
-import {
-  haveSameExtents,
-  hiddenInRecord,
-  mappedInRecord,
-  overwriteRecord,
-  withOp,
-} from "../table/grain-splice.ts";
+import { hiddenInRecord, mappedInRecord, overwriteRecord, withOp } from "../table/grain-splice.ts";
 import type { GrainKey, TableKind } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
 
@@ -43,6 +38,8 @@ interface RecordTarget {
   readonly branch: number;
   readonly generation: number;
   readonly lastChange: LastChange;
+  /** Absent if a host's write or unmap changes the record. */
+  readonly cause?: "drop" | "move";
 }
 
 function targetOf({ branch, generation, op }: Entry): RecordTarget {
@@ -98,7 +95,8 @@ export function applyEntry(replica: Replica, entry: Entry, kind: TableKind): voi
     case "drop":
       for (const { grain, generation } of entry.dropped) {
         const lastChange = { op: entry.op, generation: 0 };
-        unmapGrain(replica, { ...target, generation, lastChange }, kind, grain, wholeGrain, false);
+        const dropped = { ...target, generation, lastChange, cause: "drop" } as const;
+        unmapGrain(replica, dropped, kind, grain, wholeGrain, false);
       }
       return;
     case "rewrite":
@@ -132,6 +130,7 @@ function putWhole(
   table.putRecord(kind, shard, incarnation, key, withOp(record, op));
   replica.changedGrains.note(key, op);
   noteMapped(replica, key.branch, mappedInRecord(record) - mappedInRecord(old));
+  if (old) replica.effects.replaced(replica, { key, old, made: record, cause: "move" });
 }
 
 function applyWrite(
@@ -143,8 +142,17 @@ function applyWrite(
   const { grain, firstSector, sectorCount, chunkSector, chunkSectors, key, holders } = change;
   assert(key !== null);
   const { table, shard, effects } = replica;
-  const { keyDomain } = change;
-  const extent = { firstSector, sectorCount, chunkSector, chunkSectors, key, holders, keyDomain };
+  const { owner, keyDomain } = change;
+  const extent = {
+    firstSector,
+    sectorCount,
+    chunkSector,
+    chunkSectors,
+    key,
+    owner,
+    holders,
+    keyDomain,
+  };
   const incarnation = incarnationOf(replica, kind);
   const grainKey = { branch, grain, generation };
   const old = table.getRecord(kind, shard, incarnation, grainKey);
@@ -152,13 +160,14 @@ function applyWrite(
   const made = overwriteRecord(old, lastChange, extent);
   table.putRecord(kind, shard, incarnation, grainKey, made);
   if (kind === "base") replica.changedGrains.note(grainKey, lastChange.op);
-  // Rewriting identical data creates no garbage.
-  if (kind === "overlay" || haveSameExtents(made, old)) return;
+  if (kind === "overlay") return;
+  if (old) effects.replaced(replica, { key: grainKey, old, made, cause: "write" });
   const more = mappedInRecord(made) - mappedInRecord(old);
   noteMapped(replica, branch, more);
   // A clone's first write to a sector may shadow origin data that nothing else reads.
   const isCovering = more > 0 && (effects.originsOf(branch)?.length ?? 0) > 0;
   const covered = isCovering ? more : 0;
+  effects.counters.coveredBytes += covered * sectorBytes;
   const moreHidden = hiddenInRecord(made) - hiddenInRecord(old) + (covered % sectorsPerGrain);
   noteGarbage(replica, branch, sectorCount - more + covered, moreHidden);
 }
@@ -201,6 +210,7 @@ function unmapGrain(
   updateGrain(replica, target, kind, grain, (old) => {
     if (old === undefined && as === "gap") return null;
     if (old === undefined && isHiding) {
+      replica.effects.counters.coveredBytes += sectorCount * sectorBytes;
       noteGarbage(replica, target.branch, sectorCount, sectorCount % sectorsPerGrain);
     }
     return unmapSectors(old, target.lastChange, firstSector, sectorCount, as);
@@ -212,9 +222,9 @@ function applyRehint(replica: Replica, { op, branch, hints }: Entry, kind: Table
   // An entry changes a record only once, so the hints for one record are applied together.
   for (const same of Map.groupBy(hints, (hint) => `${hint.grain}/${hint.generation}`).values()) {
     const { grain, generation } = same[0]!;
-    updateGrain(replica, { branch, generation, lastChange }, kind, grain, (found) =>
-      same.reduce((old, { key, holders }) => {
-        const chunk = { key, holders };
+    updateGrain(replica, { branch, generation, lastChange, cause: "move" }, kind, grain, (found) =>
+      same.reduce((old, { key, owner, holders }) => {
+        const chunk = { key, owner, holders };
         return kind === "overlay" ? rehintOverlay(old, op, chunk) : old && rehint(old, op, chunk);
       }, found),
     );
@@ -224,7 +234,7 @@ function applyRehint(replica: Replica, { op, branch, hints }: Entry, kind: Table
 /** Updates one grain's record, unless the entry was already applied to it. */
 function updateGrain(
   replica: Replica,
-  { branch, generation, lastChange }: RecordTarget,
+  { branch, generation, lastChange, cause }: RecordTarget,
   kind: TableKind,
   grain: number,
   make: (old: Grain | undefined) => Grain | null | undefined,
@@ -242,11 +252,14 @@ function updateGrain(
   }
   const hidden = () => hiddenInRecord(table.getRecord(kind, shard, incarnation, key));
   const hiddenBefore = hidden();
+  const before = table.getRecord(kind, shard, incarnation, key);
   const replaced = -putBase(replica, key, made, old);
+  if (before !== undefined) {
+    const after = table.getRecord(kind, shard, incarnation, key) ?? encodeGrain(made);
+    replica.effects.replaced(replica, { key, old: before, made: after, cause: cause ?? "unmap" });
+  }
   const isKept = old !== undefined && isPreserved(replica, key, old, lastChange.generation);
-  // Only a snapshot keeps the old data, and it may be deleted. Count one sector so that GC runs.
-  if (isKept) noteGarbage(replica, branch, Math.min(1, replaced), 0);
-  else noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
+  if (!isKept) noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
 }
 
 /** Whether the data of `old`, which this generation changes, have been saved for a snapshot. */
@@ -265,17 +278,13 @@ function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: nu
 }
 
 /**
- * Counts overwritten sectors as possible garbage: in `hiddenBytes` while other sectors of their
- * chunk are still referenced, then in `releasedBytes`. The next GC pass corrects the count if a
- * snapshot keeps them. Removing a snapshot's record is not counted, because newer records usually
- * reference the same chunks.
+ * Counts overwritten sectors as hidden while other sectors of their chunk are still referenced.
  */
 function noteGarbage(replica: Replica, branch: number, replaced: number, moreHidden: number): void {
   if (isPastBranch(branch)) return;
   // A copied extent may use only part of a chunk. Count only sectors that were overwritten.
   const hidden = Math.min(replaced, moreHidden);
   replica.hiddenBytes += hidden * sectorBytes;
-  replica.effects.counters.releasedBytes += (replaced - hidden) * sectorBytes;
 }
 
 function incarnationOf({ metadata }: Replica, kind: TableKind): number {

@@ -1,3 +1,4 @@
+import { noOwner, type Owner } from "../../chunk/owner.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { EntryKind } from "../messages/entry-kinds.ts";
@@ -26,6 +27,7 @@ export interface EntryDraft {
   sectorCount?: number;
   part?: ChunkPart | null;
   key?: Buffer | null;
+  owner?: Owner;
   holders?: readonly BrickNumber[];
   keyDomain?: number | undefined;
   parts?: readonly GroupPart[];
@@ -57,6 +59,7 @@ export function nextEntry(replica: Replica, draft: EntryDraft): Entry {
     chunkSector: draft.part?.chunkSector ?? 0,
     chunkSectors: draft.part?.chunkSectors ?? (draft.kind === "write" ? draft.sectorCount! : 0),
     key: draft.key ?? null,
+    owner: draft.owner ?? noOwner,
     holders: draft.holders ?? [],
     parts: draft.parts ?? emptyTail.parts,
     hidden: draft.hidden ?? null,

@@ -1,4 +1,5 @@
-import { pastBranch } from "../../cluster/branch-numbers.ts";
+import { noOwner, type Owner } from "../../chunk/owner.ts";
+import { ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { liveGeneration } from "../../cluster/branches.ts";
 import type { TableEntry } from "../table/cached-records.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
@@ -6,8 +7,16 @@ import type { Replica } from "./replica-state.ts";
 
 const pageRecords = 64;
 
-/** A grain's live map record, if any, then the records kept for snapshots, oldest first. */
-export function recordsOfGrain(replica: Replica, branch: number, grain: number): TableEntry[] {
+/**
+ * A grain's live map record, if any, then the records kept for snapshots, oldest first. The search
+ * may end once it has `enough`.
+ */
+export function recordsOfGrain(
+  replica: Replica,
+  branch: number,
+  grain: number,
+  enough = Number.POSITIVE_INFINITY,
+): TableEntry[] {
   const { table, shard, metadata } = replica;
   const present = table.lookup(shard, metadata.incarnation, branch, grain, 1);
   const records: TableEntry[] = present.map((found) => ({ ...found, branch, generation: 0 }));
@@ -15,10 +24,25 @@ export function recordsOfGrain(replica: Replica, branch: number, grain: number):
   const key = { branch: pastBranch(branch), grain };
   const last = { ...key, generation: liveGeneration };
   let after: GrainKey | null = { ...key, generation: 0 };
-  while (after !== null) {
+  while (after !== null && records.length < enough) {
     const page = table.scan("base", shard, metadata.incarnation, after, pageRecords, last);
     records.push(...page.entries);
     after = page.next;
   }
   return records;
+}
+
+/**
+ * Whether a chunk that this record named when it was read has since left the grain for good. Its
+ * holders may then lack it, and that is no damage.
+ */
+export function isReleased(
+  replica: Replica,
+  { branch, grain }: Pick<GrainKey, "branch" | "grain">,
+  owner: Owner,
+): boolean {
+  if (owner === noOwner || replica.role.is !== "primary") return false;
+  return recordsOfGrain(replica, ownBranch(branch), grain).every(({ value }) =>
+    value.extents.every((extent) => extent.owner !== owner),
+  );
 }

@@ -1,3 +1,4 @@
+import { noOwner } from "../../chunk/owner.ts";
 import type { Branches } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
 import { type Flattening, mergedGeneration, mergedPoint } from "../../cluster/flattening.ts";
@@ -20,8 +21,9 @@ export function mergedRecords(
   state: ClusterState,
   flattening: Flattening,
   grains: Iterable<number>,
-): PreservedRecord[] | null {
+): { records: PreservedRecord[]; sources: Extent[] } | null {
   const records: PreservedRecord[] = [];
+  const sources: Extent[] = [];
   for (const grain of grains) {
     if (readPoint(replica, mergedPoint(flattening), grain, 1).length > 0) continue;
     let extents: readonly Extent[] = [];
@@ -34,10 +36,12 @@ export function mergedRecords(
       const read = readPartOf(replica, branches, state, source);
       if (read !== null) extents = layOver(read.extents, extents);
     }
-    const record = { op: 0, generation: mergedGeneration - 1, extents };
+    sources.push(...extents);
+    const copies = extents.map((extent) => ({ ...extent, owner: noOwner }));
+    const record = { op: 0, generation: mergedGeneration - 1, extents: copies };
     if (extents.length > 0) records.push({ grain, record: encodeGrain(record) });
   }
-  return records;
+  return { records, sources };
 }
 
 /** The grain's record at a point, with its key. Of these records, only past ones come with one. */

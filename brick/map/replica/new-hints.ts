@@ -1,3 +1,4 @@
+import { type OwnedKey, ownedName } from "../../chunk/owner.ts";
 import { pastBranch } from "../../cluster/branch-numbers.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
@@ -8,7 +9,7 @@ import type { Replica } from "./replica-state.ts";
 /** The chunks of one map record whose lists of holding bricks are out of date. */
 interface StaleRecord {
   readonly record: GrainKey;
-  readonly chunks: Map<string, Buffer>;
+  readonly chunks: Map<string, OwnedKey>;
 }
 
 /**
@@ -39,17 +40,18 @@ export function newHints(replica: Replica): EntryDraft[] {
     const { grain } = entry;
     if (kind === "write" && inlineBytes > 0 && isStale(entry)) {
       const record = { branch, grain, generation: 0 };
-      const { chunks } = stale.get(nameOf(record)) ?? { chunks: new Map<string, Buffer>() };
-      stale.set(nameOf(record), { record, chunks: chunks.set(key!.toString("latin1"), key!) });
+      const { chunks } = stale.get(nameOf(record)) ?? { chunks: new Map<string, OwnedKey>() };
+      const chunk = { key: key!, owner: entry.owner };
+      stale.set(nameOf(record), { record, chunks: chunks.set(ownedName(chunk), chunk) });
     }
     for (const hint of entry.hints) {
       if (isStale(hint)) continue;
-      stale.get(nameOf({ branch, ...hint }))?.chunks.delete(hint.key.toString("latin1"));
+      stale.get(nameOf({ branch, ...hint }))?.chunks.delete(ownedName(hint));
     }
   }
   return [...stale.values()].flatMap(({ record: { branch, ...record }, chunks }) =>
-    [...chunks.values()].map((key) => {
-      return { kind: "rehint", branch, hints: [{ ...record, key, holders: bricks }] };
+    [...chunks.values()].map((chunk) => {
+      return { kind: "rehint", branch, hints: [{ ...record, ...chunk, holders: bricks }] };
     }),
   );
 }

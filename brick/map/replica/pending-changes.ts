@@ -4,7 +4,7 @@ import {
   ownBranch,
   pastBranch,
 } from "../../cluster/branch-numbers.ts";
-import { changesOf, type Entry } from "../messages/entry.ts";
+import { changesOf, chunksOf, type Entry } from "../messages/entry.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
 
@@ -56,4 +56,15 @@ function changesRecord(entry: Entry, { branch, grain, generation }: GrainKey): b
 /** Whether the entry only changes how a grain's data is stored, and not the data itself. */
 export function isOwnChange({ kind }: Entry): boolean {
   return kind === "rehint" || kind === "rewrite";
+}
+
+/** The `keyName` of each chunk and fragment that the replicas' uncommitted entries reference. */
+export function pendingChunkNames(replicas: Iterable<Replica>): Set<string> {
+  const names = new Set<string>();
+  for (const { pending } of replicas) {
+    for (const entry of pending.values()) {
+      for (const { key } of chunksOf(entry)) names.add(key.toString("latin1"));
+    }
+  }
+  return names;
 }

@@ -9,6 +9,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { TableEntry } from "../table/cached-records.ts";
 import type { MapTable } from "../table/map-table.ts";
+import type { GrainKey } from "../table/map-table-keys.ts";
 import type { BitmapBudget, ChangeBitmap } from "./changed-grains.ts";
 import type { Cut, ReplicaMetadata } from "./replica-metadata.ts";
 import type { DedupWindows } from "./windows.ts";
@@ -24,10 +25,19 @@ export interface MapCounters {
   /** Small chunks that were not logged again, because the brick had them already. */
   inlineDedupHits: number;
   inlineDedupBytes: number;
-  /** Bytes of chunks left unreferenced by overwrites and unmaps, on complete replicas. */
-  releasedBytes: number;
+  /** Bytes that clones have first written or unmapped, which may leave their origins' unread. */
+  coveredBytes: number;
   /** The records that this brick has proposed for the merged branches of flattenings. */
   mergedRecords: number;
+}
+
+/** A record of the base table, before and after a committed entry. */
+export interface ReplacedRecord {
+  readonly key: GrainKey;
+  readonly old: Buffer;
+  readonly made: Buffer;
+  /** A `drop` removes what nobody reads. A `move` changes only how the data are stored. */
+  readonly cause: "write" | "unmap" | "drop" | "move";
 }
 
 /** The services that a brick provides to its replicas. No call blocks; callbacks run in order. */
@@ -51,10 +61,10 @@ export interface ReplicaEffects {
   /** Whether the chunk is durable here. */
   hasChunk(key: Buffer): boolean;
   /**
-   * Like `hasChunk`, but also protects the chunk from GC as if it were stored in `gcEpoch`. If the
-   * caller `hasBytes` to log instead, the answer may be false to save a look-up.
+   * Like `hasChunk` for the entry's inline chunk, but also claims it in the entry's GC epoch. If
+   * the entry has the bytes to log instead, the answer may be false to save a look-up.
    */
-  protectChunk(key: Buffer, gcEpoch: number, hasBytes: boolean): boolean;
+  protectChunk(entry: Entry): boolean;
   /**
    * Appends a record to the brick's log, in order within the shard. If `inline` is set, the last
    * buffer is that entry's chunk. `control` marks the small records needed for failover, which get
@@ -87,6 +97,7 @@ export interface ReplicaEffects {
   counters: MapCounters;
   readonly bitmapBudget: BitmapBudget;
   stages(): StageTimes;
+  replaced(replica: Replica, record: ReplacedRecord): void;
   /** Called for every commit, after the entry has been applied on this replica. */
   committed(replica: Replica, entry: Entry): void;
 }

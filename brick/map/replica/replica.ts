@@ -112,10 +112,7 @@ export function journalEntry(
     undurable.leave(listNode);
     if (isDurable) durable();
   };
-  const stored =
-    entry.inlineBytes > 0 &&
-    (effects.protectChunk(entry.key!, entry.gcEpoch, entry.inline !== null) ||
-      entry.inline === null);
+  const stored = entry.inlineBytes > 0 && (effects.protectChunk(entry) || entry.inline === null);
   if (stored && entry.inline !== null) {
     effects.counters.inlineDedupHits += 1;
     effects.counters.inlineDedupBytes += entry.inlineBytes;

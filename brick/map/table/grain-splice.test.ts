@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { overwriteSectors } from "../../../test/testing/map/grain-model.ts";
+import { noOwner } from "../../chunk/owner.ts";
 import {
   decodeGrain,
   encodeGrain,
@@ -41,12 +42,16 @@ test("writing into an encoded record gives the same result as into a decoded gra
           continue;
         }
         if (what === "move") {
-          grain = rehintOverlay(grain, op, { key: Buffer.alloc(32, 1 + lead), holders });
+          grain = rehintOverlay(grain, op, {
+            key: Buffer.alloc(32, 1 + lead),
+            owner: noOwner,
+            holders,
+          });
           continue;
         }
         const chunkSector = Math.min(lead, 128 - sectorCount);
         const chunk = { chunkSector, chunkSectors: chunkSector + sectorCount, holders };
-        const extent = { ...range, ...chunk, key: Buffer.alloc(32, 1 + at) };
+        const extent = { ...range, ...chunk, owner: op, key: Buffer.alloc(32, 1 + at) };
         grain = overwriteSectors(grain, lastChange, extent);
         const record = overwriteRecord(before, lastChange, extent);
         assert.deepEqual(record, encodeGrain(grain));
@@ -69,6 +74,7 @@ test("applying a log entry that is older than the map record is refused", () => 
     chunkSector: 0,
     chunkSectors: 8,
     key: Buffer.alloc(32, 1),
+    owner: noOwner,
     holders: [1],
   };
   const record = overwriteRecord(undefined, { op: 5, generation: 1 }, extent);

@@ -4,8 +4,10 @@ import {
   type Extent,
   extentBytes,
   formCoded,
+  hasStoredChunk,
   isChunkExtent,
   type LastChange,
+  readExtents,
   recordGeneration,
   recordHeaderBytes,
   recordOp,
@@ -17,6 +19,9 @@ import {
  * writes are small and hit a grain with many extents; decoding those would cost more than the rest
  * of the write.
  */
+
+/** An encoded extent begins with `firstSector`, `sectorCount` and `chunkSector`. */
+const sectorFieldsBytes = 3;
 
 export function mappedInRecord(record: Buffer | undefined): number {
   let sectors = 0;
@@ -43,10 +48,27 @@ export function hiddenInRecord(record: Buffer | undefined): number {
   return Math.max(0, sectors);
 }
 
-/** Whether both records map the same sectors to the same chunks on the same bricks. */
-export function haveSameExtents(record: Buffer, oldRecord: Buffer | undefined): boolean {
-  if (record.length !== oldRecord?.length) return false;
-  return record.compare(oldRecord, recordHeaderBytes, oldRecord.length, recordHeaderBytes) === 0;
+/**
+ * One extent for each stored chunk of `old` that none of the `others` has with the same form, owner
+ * and holders.
+ */
+export function removedChunks(old: Buffer, ...others: Buffer[]): Extent[] {
+  const removed: Extent[] = [];
+  for (let at = recordHeaderBytes; at < old.length; at += extentBytes) {
+    if (!hasChunkAt(old, at) || others.some((other) => findChunk(other, old, at) >= 0)) continue;
+    if (findChunk(old, old, at) === at) removed.push(...readExtents(old, at, 1)!);
+  }
+  return removed.filter(hasStoredChunk);
+}
+
+/** The offset of the first extent that differs only in its sectors from that of `source`, or -1. */
+function findChunk(record: Buffer, source: Buffer, sourceAt: number): number {
+  for (let at = recordHeaderBytes; at < record.length; at += extentBytes) {
+    let byte = extentBytes - 1;
+    while (byte >= sectorFieldsBytes && record[at + byte] === source[sourceAt + byte]) byte -= 1;
+    if (byte < sectorFieldsBytes) return at;
+  }
+  return -1;
 }
 
 /** Returns a copy of the record with `extent` written over it. */

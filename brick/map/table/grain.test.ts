@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { overwriteSectors } from "../../../test/testing/map/grain-model.ts";
+import { noOwner } from "../../chunk/owner.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
 import {
   asWhole,
@@ -63,7 +64,7 @@ function apply(grain: Grain | undefined, op: number, change: Change, overlay: bo
     return unmapSectors(grain, lastChange, change.first, change.count, as);
   }
   if (change.type === "rehint") {
-    const moved = { key: keyOf(change.chunk), holders: change.holders };
+    const moved = { key: keyOf(change.chunk), owner: noOwner, holders: change.holders };
     return overlay ? rehintOverlay(grain, op, moved) : grain && rehint(grain, op, moved);
   }
   return overwriteSectors(grain, lastChange, {
@@ -72,6 +73,7 @@ function apply(grain: Grain | undefined, op: number, change: Change, overlay: bo
     chunkSector: change.skip,
     chunkSectors: change.count + change.skip,
     key: keyOf(change.chunk),
+    owner: noOwner,
     holders: change.holders,
   });
 }
@@ -198,9 +200,9 @@ test("an overlay record remembers only the newest chunk relocations, up to its l
   let overlay: Grain | undefined;
   const holders = [7];
   for (let at = 1; at <= movedMax + 2; at += 1) {
-    overlay = rehintOverlay(overlay, at, { key: keyOf(at), holders });
+    overlay = rehintOverlay(overlay, at, { key: keyOf(at), owner: noOwner, holders });
   }
-  overlay = rehintOverlay(overlay, movedMax + 3, { key: keyOf(3), holders: [8] });
+  overlay = rehintOverlay(overlay, movedMax + 3, { key: keyOf(3), owner: noOwner, holders: [8] });
   const named = overlay.moved!.map(({ key }) => key.readUInt32BE(28));
   assert.equal(named.length, movedMax);
   assert.deepEqual([named[0], named.at(-2), named.at(-1)], [4, movedMax + 2, 3]);
@@ -222,7 +224,7 @@ test("adjacent unmaps of the same kind are coalesced into one extent", () => {
     const as = sector < 6 ? "zeros" : "nothing";
     grain = unmapSectors(grain, { op, generation: 1 }, sector, 1, as);
   }
-  const chunk = { chunkSector: 0, chunkSectors: 3, holders: [] };
+  const chunk = { chunkSector: 0, chunkSectors: 3, owner: noOwner, holders: [] };
   assert.deepEqual(grain!.extents, [
     { firstSector: 3, sectorCount: 3, ...chunk, key: zeroKey },
     { firstSector: 6, sectorCount: 3, ...chunk, key: nothingKey },
@@ -242,6 +244,7 @@ function extent(change: Partial<Extent>): Extent {
     chunkSector: 4,
     chunkSectors: 8,
     key: Buffer.alloc(32, 0xab),
+    owner: noOwner,
     holders: [1, 0x203],
     ...change,
   };
@@ -251,9 +254,10 @@ const golden = Buffer.from(
   [
     "01 00 0002 00000006 0000000102030405",
     "02 03 04 08 00 00 0000 0001 0203 0000 0000 0000 0000 0000 0000",
+    "00000a0b0c0d0e0f",
     "ab".repeat(32),
     "05 7b 00 7b 00 01 0000 0000 0000 0000 0000 0000 0000 0000 0000",
-    "00".repeat(32),
+    "00".repeat(40),
   ]
     .join("")
     .replaceAll(" ", ""),
@@ -261,8 +265,11 @@ const golden = Buffer.from(
 );
 
 test("a grain record encodes to its golden bytes", () => {
-  const zeros = { chunkSector: 0, chunkSectors: 123, key: zeroKey, holders: [] };
-  const extents = [extent({}), { firstSector: 5, sectorCount: 123, ...zeros }];
+  const zeros = { chunkSector: 0, chunkSectors: 123, key: zeroKey, owner: noOwner, holders: [] };
+  const extents = [
+    extent({ owner: 0x0a0b0c0d0e0f }),
+    { firstSector: 5, sectorCount: 123, ...zeros },
+  ];
   const grain = { op: 0x0102030405, generation: 6, extents };
   assert.deepEqual(encodeGrain(grain), golden);
   assert.deepEqual(decodeGrain(golden), grain);
@@ -270,12 +277,15 @@ test("a grain record encodes to its golden bytes", () => {
 
 const goldenMoved = Buffer.concat([
   Buffer.from("01000003000000060000000102030405", "hex"),
-  Buffer.from(`0000000000020000000102030000000000000000${"00".repeat(4)}${"cd".repeat(32)}`, "hex"),
+  Buffer.from(
+    `0000000000020000000102030000000000000000${"00".repeat(11)}07${"cd".repeat(32)}`,
+    "hex",
+  ),
   golden.subarray(16),
 ]);
 
 test("a chunk relocation is encoded before the record's extents and covers no sectors", () => {
-  const moved = [{ key: Buffer.alloc(32, 0xcd), holders: [1, 0x203] }];
+  const moved = [{ key: Buffer.alloc(32, 0xcd), owner: 7, holders: [1, 0x203] }];
   const grain = { ...decodeGrain(golden)!, moved };
   assert.deepEqual(encodeGrain(grain), goldenMoved);
   assert.deepEqual(decodeGrain(goldenMoved), grain);
@@ -285,14 +295,14 @@ test("a chunk relocation is encoded before the record's extents and covers no se
     ["a codec", 20, 1],
     ["a key domain", 23, 1],
     ["a holder after the end", 31, 1],
-    ["behind an extent", 77, 2],
+    ["behind an extent", 85, 2],
   ];
   for (const [what, at, value] of wrong) {
     const bytes = Buffer.from(goldenMoved);
     bytes[at] = value;
     assert.equal(decodeGrain(bytes), null, what);
   }
-  const unnamed = Buffer.from(goldenMoved).fill(0, 40, 72);
+  const unnamed = Buffer.from(goldenMoved).fill(0, 48, 80);
   assert.equal(decodeGrain(unnamed), null, "without a key");
 });
 
@@ -342,18 +352,18 @@ test("a malformed record is refused", () => {
     ["chunk too long", 19, 129],
     ["codec", 20, 2],
     ["a compressed chunk that is no shorter", 20, 0x88],
-    ["zeros with a codec", 76, 0x80],
+    ["zeros with a codec", 84, 0x80],
     ["form", 21, 6],
     ["a moved chunk that lies somewhere", 21, 2],
     ["zeros with a key", 21, 1],
     ["nothing with a key", 21, 3],
-    ["zeros with a key domain", 79, 1],
+    ["zeros with a key domain", 87, 1],
     ["a holder after the end", 31, 1],
-    ["out of order", 72, 4],
-    ["past the grain's end", 73, 124],
-    ["zeros with a place in a chunk", 74, 1],
-    ["a chunk without a key", 77, 0],
-    ["zeros with a holder", 81, 1],
+    ["out of order", 80, 4],
+    ["past the grain's end", 81, 124],
+    ["zeros with a place in a chunk", 82, 1],
+    ["a chunk without a key", 85, 0],
+    ["zeros with a holder", 89, 1],
   ];
   for (const [what, at, value] of wrong) {
     const bytes = Buffer.from(golden);

@@ -1,5 +1,6 @@
 import { assert } from "../../assert.ts";
 import { dataFragmentCounts, fragmentsMax } from "../../chunk/fragment.ts";
+import { noOwner, type OwnedKey, type Owner, readOwner } from "../../chunk/owner.ts";
 import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, KiB, sectorsPerGrain } from "../../sizes.ts";
@@ -31,6 +32,8 @@ export interface Extent extends ChunkForm {
   readonly chunkSectors: number;
   /** The chunk's key, `zeroKey` (an unmap in an overlay) or `nothingKey` (hides the origin). */
   readonly key: Buffer;
+  /** Every holder has answered a claim with this owner. Coded chunks and copies have none. */
+  readonly owner: Owner;
   /**
    * The bricks that are known to have stored the chunk, at most `holdersMax`. Of a coded chunk,
    * holder i has fragment i, and 0 stands for a missing fragment. Decoding drops zeros at the end.
@@ -60,8 +63,7 @@ export interface Grain extends LastChange {
 }
 
 /** A chunk that is now on other bricks than those listed in older extents. */
-export interface MovedChunk {
-  readonly key: Buffer;
+export interface MovedChunk extends OwnedKey {
   readonly holders: readonly BrickNumber[];
 }
 
@@ -89,12 +91,13 @@ export function unmapSectors(
 
 /**
  * Replaces the bricks that hold what is stored under the name `key`, in every extent that needs it.
- * A chunk's key changes only extents in copies, and a fragment's name only that one holder. So a
- * late rehint never undoes a rewrite.
+ * A chunk's key changes only extents in copies that have the same owner, and a fragment's name only
+ * that one holder. So a late rehint never undoes a rewrite or a write.
  */
-export function rehint(grain: Grain, op: number, { key, holders }: MovedChunk): Grain {
+export function rehint(grain: Grain, op: number, { key, owner, holders }: MovedChunk): Grain {
   assert(op >= grain.op && holders.length <= holdersMax && !key.equals(zeroKey));
   const extents = grain.extents.map((extent) => {
+    if (extent.owner !== owner) return extent;
     if (!extent.dataFragments) return extent.key.equals(key) ? { ...extent, holders } : extent;
     const index = fragmentIndexOf(extent, key);
     if (index === null) return extent;
@@ -108,7 +111,9 @@ export function rehint(grain: Grain, op: number, { key, holders }: MovedChunk): 
 /** Like `rehint`, but also remembers the new location, to apply it to the base table later. */
 export function rehintOverlay(grain: Grain | undefined, op: number, chunk: MovedChunk): Grain {
   const rehinted = rehint(grain ?? { op, generation: 0, extents: [] }, op, chunk);
-  const others = (rehinted.moved ?? []).filter(({ key }) => !key.equals(chunk.key));
+  const others = (rehinted.moved ?? []).filter(
+    ({ key, owner }) => owner !== chunk.owner || !key.equals(chunk.key),
+  );
   return { ...rehinted, moved: [...others, chunk].slice(-movedMax) };
 }
 
@@ -196,7 +201,8 @@ export function isChunkExtent(extent: Extent): boolean {
   );
 }
 
-function isCodedExtent({ holders }: Extent, dataFragments: number): boolean {
+function isCodedExtent({ owner, holders }: Extent, dataFragments: number): boolean {
+  if (owner !== noOwner) return false;
   return codedForms.includes(dataFragments) && holders.length <= fragmentsMax(dataFragments);
 }
 
@@ -233,7 +239,7 @@ function isRange(firstSector: number, sectorCount: number): boolean {
 
 /** Makes an extent that has no chunk. `key` is `zeroKey` or `nothingKey`. */
 function emptyExtent(key: Buffer, firstSector: number, sectorCount: number): Extent {
-  const chunk = { chunkSector: 0, chunkSectors: sectorCount, key, holders: [] };
+  const chunk = { chunkSector: 0, chunkSectors: sectorCount, key, owner: noOwner, holders: [] };
   return { firstSector, sectorCount, ...chunk };
 }
 
@@ -311,12 +317,12 @@ function append(extents: Extent[], extent: Extent): void {
  *     in order of sectors. Each: firstSector[1] sectorCount[1] chunkSector[1] chunkSectors[1]
  *     codec[1] (0, or 128 + compressedSectors) form[1] (0 replicated chunk, 1 explicit zeros,
  *     2 moved chunk, 3 nothing, 4 and 5 coded with k = 2 and k = 4) key domain[2] holders[8 x 2]
- *     key[32]
+ *     owner[8] key[32]
  *
  * Holders after the last are 0. Explicit zeros and "nothing" have chunkSector 0, chunkSectors =
- * sectorCount, no holders, key domain 0 and a key of zeros. Key domain 0: the chunk is not
- * encrypted. A moved chunk has holders and a key; its other fields are 0. It covers no sectors, so
- * a write leaves it alone.
+ * sectorCount, no holders, no owner, key domain 0 and a key of zeros. Key domain 0: the chunk is
+ * not encrypted. A moved chunk has holders, an owner and a key; its other fields are 0. It covers
+ * no sectors, so a write leaves it alone.
  */
 const recordVersion = 1;
 export const recordHeaderBytes = 16;
@@ -331,7 +337,9 @@ const formNothing = 3;
 export const formCoded = 4;
 const codedForms: readonly number[] = dataFragmentCounts;
 /** The size of an encoded extent, in records and in messages. */
-export const extentBytes = 56;
+export const extentBytes = 64;
+const ownerAt = 24;
+const keyAt = 32;
 const partCountMax = sectorsPerGrain + movedMax;
 export const grainRecordBytesMax = recordHeaderBytes + partCountMax * extentBytes;
 /** Records are long-lived, so the pool's buffers are small: about ten records share one. */
@@ -385,12 +393,12 @@ export function decodeGrain(bytes: Buffer): Grain | null {
   return moved && { op, generation, extents, moved };
 }
 
-function writeMoved(out: Buffer, { key, holders }: MovedChunk, at: number): number {
+function writeMoved(out: Buffer, { key, owner, holders }: MovedChunk, at: number): number {
   assert(!isZeroKey(key));
   out.fill(0, at, at + 8);
   out[at + 5] = formMoved;
-  writeHolders(out, holders, at + 8);
-  assert(key.copy(out, at + 24) === keyBytes);
+  writeUint64(out, owner, writeHolders(out, holders, at + 8));
+  assert(key.copy(out, at + keyAt) === keyBytes);
   return at + extentBytes;
 }
 
@@ -399,10 +407,11 @@ function readMoved(bytes: Buffer, count: number): MovedChunk[] | null {
   const moved: MovedChunk[] = [];
   for (let at = recordHeaderBytes; moved.length < count; at += extentBytes) {
     const holders = readHolders(bytes, at + 8);
-    const key = bytes.subarray(at + 24, at + extentBytes);
+    const key = bytes.subarray(at + keyAt, at + extentBytes);
     const isElseZero = bytes.readUIntBE(at, 5) === 0 && bytes.readUInt16BE(at + 6) === 0;
-    if (holders === null || isZeroKey(key) || !isElseZero) return null;
-    moved.push({ key, holders });
+    const owner = readOwner(bytes, at + ownerAt);
+    if (holders === null || owner === null || isZeroKey(key) || !isElseZero) return null;
+    moved.push({ key, owner, holders });
   }
   return moved;
 }
@@ -420,8 +429,8 @@ export function writeExtent(out: Buffer, extent: Extent, at: number): number {
     dataFragments === undefined ? formChunk : formCoded + codedForms.indexOf(dataFragments);
   out[at + 5] = isNamed ? form : isZeros(extent) ? formZeros : formNothing;
   out.writeUInt16BE(extent.keyDomain ?? 0, at + 6);
-  writeHolders(out, holders, at + 8);
-  assert(extent.key.copy(out, at + 24) === keyBytes);
+  writeUint64(out, extent.owner, writeHolders(out, holders, at + 8));
+  assert(extent.key.copy(out, at + keyAt) === keyBytes);
   return at + extentBytes;
 }
 
@@ -445,14 +454,16 @@ function readExtent(bytes: Buffer, at: number): Extent | null {
   if (form === formMoved || form >= formCoded + codedForms.length) return null;
   const isCoded = form >= formCoded;
   const holders = readHolders(bytes, at + 8, isCoded);
-  if (holders === null) return null;
-  const key = bytes.subarray(at + 24, at + extentBytes);
+  const owner = readOwner(bytes, at + ownerAt);
+  if (holders === null || owner === null) return null;
+  const key = bytes.subarray(at + keyAt, at + extentBytes);
   const extent = {
     firstSector: bytes[at]!,
     sectorCount: bytes[at + 1]!,
     chunkSector: bytes[at + 2]!,
     chunkSectors: bytes[at + 3]!,
     key,
+    owner,
     holders,
   };
   const keyDomain = bytes.readUInt16BE(at + 6);
@@ -494,6 +505,7 @@ function isEmptyExtent(extent: Extent): boolean {
     extent.chunkSector === 0 &&
     extent.chunkSectors === extent.sectorCount &&
     extent.holders.length === 0 &&
+    extent.owner === noOwner &&
     extent.keyDomain === undefined &&
     isAsWritten(extent) &&
     isZeroKey(extent.key)

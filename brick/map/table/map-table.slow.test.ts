@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { openSimKv, SimKvStore } from "../../../test/sim/platform/sim-kv.ts";
+import { noOwner } from "../../chunk/owner.ts";
 import type { Kv } from "../../platform/platform.ts";
 import { Prng } from "../../platform/prng.ts";
 import { encodeGrain, type Grain } from "./grain.ts";
@@ -24,7 +25,7 @@ function kvOf(store: SimKvStore): Kv {
 /** A record that depends on its op, and is large enough to reach the cache's byte limit. */
 function record(op: number): Grain {
   const key = Buffer.alloc(32, 1 + (op % 255));
-  const chunk = { chunkSector: 0, chunkSectors: 1, key, holders: [1, 2] };
+  const chunk = { chunkSector: 0, chunkSectors: 1, key, owner: noOwner, holders: [1, 2] };
   const extents = [0, 5, 9].slice(0, op % 4).map((firstSector) => ({ firstSector, ...chunk }));
   return {
     op,

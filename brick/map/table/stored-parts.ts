@@ -1,4 +1,5 @@
 import { fragmentBytes, fragmentName, placeOfName } from "../../chunk/fragment.ts";
+import { noOwner, type OwnedKey } from "../../chunk/owner.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 
 /** How a chunk is stored. Only a primary's own rewrite sets these fields; no write does. */
@@ -13,8 +14,7 @@ export interface ChunkForm {
 }
 
 /** A chunk as the map names it: in copies, or in fragments. */
-export interface HeldChunk extends ChunkForm {
-  readonly key: Buffer;
+export interface HeldChunk extends ChunkForm, OwnedKey {
   readonly holders: readonly BrickNumber[];
 }
 
@@ -24,8 +24,7 @@ export interface SizedChunk extends HeldChunk {
 }
 
 /** What bricks store under one name: a chunk with its holders, or a fragment with one. */
-export interface StoredPart {
-  readonly key: Buffer;
+export interface StoredPart extends OwnedKey {
   readonly holders: readonly BrickNumber[];
   readonly isFragment?: true;
 }
@@ -39,12 +38,13 @@ export function partsOf(chunk: HeldChunk): StoredPart[] {
   if (dataFragments === undefined) return [chunk];
   return holders.flatMap((brick, index): StoredPart[] => {
     if (brick === 0) return [];
-    return [{ key: fragmentName(key, dataFragments, index), holders: [brick], isFragment: true }];
+    const name = fragmentName(key, dataFragments, index);
+    return [{ key: name, owner: noOwner, holders: [brick], isFragment: true }];
   });
 }
 
 /** Tells the forms of a chunk apart: its key if it is in copies, else its first fragment's name. */
-export function formKeyOf({ key, dataFragments }: Omit<HeldChunk, "holders">): Buffer {
+export function formKeyOf({ key, dataFragments }: Omit<HeldChunk, "holders" | "owner">): Buffer {
   return dataFragments === undefined ? key : fragmentName(key, dataFragments, 0);
 }
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { newOwner } from "../../chunk/owner.ts";
 import { Prng } from "../../platform/prng.ts";
 import { ChangedLocations } from "./changed-locations.ts";
 import type { ChunkEntry } from "./store-keys.ts";
@@ -20,7 +21,7 @@ function anyEntry(): ChunkEntry | null {
   const location = { segment: word(), epoch: word(), offsetBytes: word(), lengthBytes: word() };
   return {
     damaged: prng.chance(0.3),
-    shared: prng.chance(0.3),
+    owner: newOwner(prng, { version: 0 }),
     gcEpoch: word() >>> 16,
     ...location,
   };

@@ -1,16 +1,16 @@
 import { assert } from "../../assert.ts";
 import { chunkKeyBytes } from "../../chunk/key.ts";
+import { noOwner, ownerInWords, setOwnerWords } from "../../chunk/owner.ts";
 import type { ChunkEntry } from "./store-keys.ts";
 
 /** Initial size; a power of two. */
 const slotsMin = 1024;
 /** `clear` keeps a table of up to this many slots, enough for a normal checkpoint, for reuse. */
 const slotsKept = 32_768;
-/** Each slot has five words: segment, epoch, offset, length, and the GC epoch above these flags. */
-const wordsPerSlot = 5;
+/** A slot's words: segment, epoch, offset, length, the GC epoch above these flags, owner[2]. */
+const wordsPerSlot = 7;
 const damaged = 1;
 const removed = 2;
-const shared = 4;
 
 /**
  * The changes to the chunk index since its last checkpoint: each chunk's new location, or its
@@ -46,9 +46,8 @@ export class ChangedLocations {
     words[wordAt + 2] = entry === null ? 0 : entry.offsetBytes;
     words[wordAt + 3] = entry === null ? 0 : entry.lengthBytes;
     words[wordAt + 4] =
-      entry === null
-        ? removed
-        : (entry.gcEpoch << 16) | (entry.damaged ? damaged : 0) | (entry.shared ? shared : 0);
+      entry === null ? removed : (entry.gcEpoch << 16) | (entry.damaged ? damaged : 0);
+    setOwnerWords(words, wordAt + 5, entry?.owner ?? noOwner);
   }
 
   /** Iterates in order of each key's first change. Keys are valid until the next change. */
@@ -72,7 +71,7 @@ export class ChangedLocations {
     if (words[at + 4] === removed) return null;
     return {
       damaged: (words[at + 4]! & damaged) !== 0,
-      shared: (words[at + 4]! & shared) !== 0,
+      owner: ownerInWords(words, at + 5),
       gcEpoch: words[at + 4]! >>> 16,
       segment: words[at]!,
       epoch: words[at + 1]!,

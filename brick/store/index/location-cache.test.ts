@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { noOwner } from "../../chunk/owner.ts";
 import { locationSlotBytes } from "../../memory/memory-budget.ts";
 import { Prng } from "../../platform/prng.ts";
 import { LocationCache } from "./location-cache.ts";
@@ -26,7 +27,7 @@ test("the cache returns a chunk's latest location, and nothing once the chunk is
         const name = nameOf(number);
         if (act === "put") {
           const location = { segment: number, epoch: 7, offsetBytes, lengthBytes: 512 };
-          cache.put(name, { damaged: false, shared: false, gcEpoch: 0, ...location });
+          cache.put(name, { damaged: false, owner: noOwner, gcEpoch: 0, ...location });
           model.set(number, offsetBytes);
           assert.equal(cache.get(name)?.offsetBytes, offsetBytes);
         } else if (act === "drop") {
@@ -46,7 +47,7 @@ test("the cache returns a chunk's latest location, and nothing once the chunk is
 
 const location = {
   damaged: false,
-  shared: false,
+  owner: noOwner,
   gcEpoch: 0,
   segment: 1,
   epoch: 1,
@@ -72,7 +73,7 @@ test("each set of the two-way associative cache keeps its two newest entries", (
 test("a fragment's location keeps its exact length, beside its epoch", () => {
   const cache = new LocationCache(4);
   for (const lengthBytes of [513, 1023, 16_968, 33_352]) {
-    const entry = { ...location, lengthBytes, gcEpoch: 0xffff, shared: true };
+    const entry = { ...location, lengthBytes, gcEpoch: 0xffff, owner: Number.MAX_SAFE_INTEGER - 1 };
     cache.put(nameOf(1), entry);
     assert.deepEqual(cache.get(nameOf(1)), entry);
   }
@@ -90,7 +91,7 @@ test("a location whose length or segment does not fit into a slot is not cached"
 test("damaged chunks are not cached", () => {
   const cache = new LocationCache(4);
   const location = { segment: 1, epoch: 1, offsetBytes: 0, lengthBytes: 512 };
-  cache.put(nameOf(1), { damaged: true, shared: false, gcEpoch: 0, ...location });
+  cache.put(nameOf(1), { damaged: true, owner: noOwner, gcEpoch: 0, ...location });
   assert.equal(cache.get(nameOf(1)), undefined);
 });
 
@@ -103,7 +104,7 @@ test("the cache grows up to its limit and keeps most entries while growing", () 
   );
   const locationOf = (at: number) => ({
     damaged: false,
-    shared: false,
+    owner: noOwner,
     gcEpoch: 0,
     segment: 1,
     epoch: 1,

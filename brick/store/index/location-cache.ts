@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { noOwner, ownerInWords, setOwnerWords } from "../../chunk/owner.ts";
 import { locationSlotBytes } from "../../memory/memory-budget.ts";
 import { sectorBytes } from "../../sizes.ts";
 import type { ChunkEntry } from "./store-keys.ts";
@@ -6,8 +7,8 @@ import type { ChunkEntry } from "./store-keys.ts";
 /** Initial size. The cache doubles when a quarter is in use. */
 const slotsMin = 4096;
 /**
- * A slot's layout in bytes: tag[20], segment and whole sectors[4], epoch[4], offset[4], GC[4]. The
- * last word also has the bytes beyond whole sectors, which only a fragment has.
+ * A slot's layout in bytes: tag[20], segment and whole sectors[4], epoch[4], offset[4], GC[4],
+ * owner[8]. The GC word also has the bytes beyond whole sectors, which only a fragment has.
  */
 const wordsPerSlot = locationSlotBytes / 4;
 const tagWords = 5;
@@ -16,7 +17,7 @@ const bytesBeforeTag = 12;
 /** The cache is two-way associative: a set has two slots. */
 const wordsPerSet = 2 * wordsPerSlot;
 const segmentBits = 24;
-const gcBits = 17;
+const gcBits = 16;
 /** Marks a key that the index lacks. No chunk has this many sectors. */
 const absentSectors = 255;
 const absent = { segment: 0, epoch: 0, offsetBytes: 0 };
@@ -54,8 +55,8 @@ export class LocationCache {
     const gcAndRest = words[at + tagWords + 3]!;
     return {
       damaged: false,
-      shared: (gcAndRest & 1) !== 0,
-      gcEpoch: (gcAndRest & (2 ** gcBits - 1)) >>> 1,
+      owner: ownerInWords(words, at + tagWords + 4),
+      gcEpoch: gcAndRest & (2 ** gcBits - 1),
       segment: segmentAndLength & (2 ** segmentBits - 1),
       epoch: words[at + tagWords + 1]!,
       offsetBytes: words[at + tagWords + 2]!,
@@ -84,8 +85,9 @@ export class LocationCache {
     words[first + tagWords] = segment | (sectors << segmentBits);
     words[first + tagWords + 1] = epoch;
     words[first + tagWords + 2] = offsetBytes;
-    const gc = entry === null ? 0 : (entry.gcEpoch << 1) | Number(entry.shared);
+    const gc = entry?.gcEpoch ?? 0;
     words[first + tagWords + 3] = gc | (((entry?.lengthBytes ?? 0) % sectorBytes) << gcBits);
+    setOwnerWords(words, first + tagWords + 4, entry?.owner ?? noOwner);
   }
 
   drop(name: string): void {

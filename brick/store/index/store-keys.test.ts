@@ -6,9 +6,12 @@ import { chunkKvKey, decodeChunkEntry, encodeChunkEntry, readChunkKey } from "./
 
 test("a chunk's entry is ASCII, whatever its numbers are", () => {
   const place = { segment: 2 ** 32 - 1, epoch: 2 ** 31, offsetBytes: 128, lengthBytes: 65_536 };
-  const entry = { ...place, damaged: true, shared: true, gcEpoch: 0xffff };
+  const entry = { ...place, damaged: true, owner: Number.MAX_SAFE_INTEGER - 1, gcEpoch: 0xffff };
   const bytes = encodeChunkEntry(entry);
-  assert.equal(bytes.toString("hex"), "0103037f7f0f7f7f7f7f080000000000000001000000040000");
+  assert.equal(
+    bytes.toString("hex"),
+    "0101037f7f0f7f7f7f7f0800000000000000010000000400000f7f7f7f7f7f7f7e",
+  );
   assert.ok(isAscii(bytes));
   assert.deepEqual(decodeChunkEntry(bytes), entry);
 });

@@ -1,5 +1,6 @@
 import { assert } from "../../assert.ts";
 import { chunkKeyBytes } from "../../chunk/key.ts";
+import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { crc32 } from "../../crc32.ts";
 import type { RecordChunk } from "../../log/batch-format.ts";
 import type { RecordLocation } from "../../log/log.ts";
@@ -11,9 +12,9 @@ import type { KvChange } from "../../platform/platform.ts";
 /**
  * The store's entries in the key-value store, big-endian:
  *
- * Chunk index. Key: 0x01, chunk key[37]. Value, 25 bytes:
- *   version[1] = 1, flags[1] (1: found damaged, 2: shared), GC epoch[3], segment[5],
- *   segment epoch[5], offset in the segment[5], chunk length[5]
+ * Chunk index. Key: 0x01, chunk key[37]. Value, 33 bytes:
+ *   version[1] = 1, flags[1] (1: found damaged), GC epoch[3], segment[5],
+ *   segment epoch[5], offset in the segment[5], chunk length[5], owner[8]
  *   Each byte of both holds seven bits: RocksDB's binding makes a string much faster than a buffer.
  *
  * Checkpoint. Key: 0x03 0x01. Value, 48 bytes:
@@ -35,17 +36,18 @@ export const chunkKvKeyBytes = 38;
 /** All chunk keys lie in [indexStart, indexEnd). */
 export const indexStart = Buffer.from([kvPrefix.chunk]);
 export const indexEnd = Buffer.from([kvPrefix.chunk + 1]);
-const chunkValueBytes = 25;
+const chunkValueBytes = 33;
 const flagDamaged = 1;
-const flagShared = 2;
+/** An owner is stored in two halves of four septets each. */
+const ownerHalf = 2 ** 28;
 export const gcEpochMask = 0xffff;
 
 /** A chunk's location in the log. */
 export interface ChunkEntry extends RecordLocation {
   /** The bytes were found to be wrong, so the chunk counts as absent. */
   damaged: boolean;
-  /** Several grains name the chunk, as far as this brick knows. */
-  shared: boolean;
+  /** The one owner that has claimed the chunk here, or `noOwner` if it may be shared. */
+  owner: Owner;
   /** The low bits of the GC epoch in which the chunk was last protected (upkeep/protection.ts). */
   gcEpoch: number;
 }
@@ -58,7 +60,7 @@ export function chunkEntry(chunk: RecordChunk, location: RecordLocation): ChunkE
     offsetBytes: location.offsetBytes + chunk.offsetBytes,
     lengthBytes: chunk.lengthBytes,
     damaged: false,
-    shared: false,
+    owner: noOwner,
     gcEpoch: 0,
   };
 }
@@ -95,12 +97,14 @@ export function readChunkKey(bytes: Buffer, endAt: number, out = Buffer.alloc(ch
 export function encodeChunkEntry(entry: ChunkEntry): Buffer {
   const out = pooledZeros(chunkValueBytes);
   out[0] = 1;
-  out[1] = (entry.damaged ? flagDamaged : 0) | (entry.shared ? flagShared : 0);
+  out[1] = entry.damaged ? flagDamaged : 0;
   let at = writeSeptets(out, entry.gcEpoch, 2, 3);
   at = writeSeptets(out, entry.segment, at, 5);
   at = writeSeptets(out, entry.epoch, at, 5);
   at = writeSeptets(out, entry.offsetBytes, at, 5);
   at = writeSeptets(out, entry.lengthBytes, at, 5);
+  at = writeSeptets(out, Math.floor(entry.owner / ownerHalf), at, 4);
+  at = writeSeptets(out, entry.owner % ownerHalf, at, 4);
   assert(at === chunkValueBytes);
   return out;
 }
@@ -125,7 +129,7 @@ export function decodeChunkEntry(bytes: Buffer, at = 0, endAt = bytes.length): C
   if (endAt - at !== chunkValueBytes || bytes[at] !== 1) return null;
   return {
     damaged: (bytes[at + 1]! & flagDamaged) !== 0,
-    shared: (bytes[at + 1]! & flagShared) !== 0,
+    owner: readSeptets(bytes, at + 25, 4) * ownerHalf + readSeptets(bytes, at + 29, 4),
     gcEpoch: readSeptets(bytes, at + 2, 3),
     segment: readSeptets(bytes, at + 5, 5),
     epoch: readSeptets(bytes, at + 10, 5),

@@ -1,12 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noOwner } from "../../chunk/owner.ts";
 import { Prng } from "../../platform/prng.ts";
 import { KiB } from "../../sizes.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 import { runBytesMax, runsOf } from "./chunk-runs.ts";
 
 function entryAt(segment: number, offsetBytes: number, lengthBytes: number): ChunkEntry {
-  return { segment, epoch: 1, offsetBytes, lengthBytes, damaged: false, shared: false, gcEpoch: 0 };
+  return {
+    segment,
+    epoch: 1,
+    offsetBytes,
+    lengthBytes,
+    damaged: false,
+    owner: noOwner,
+    gcEpoch: 0,
+  };
 }
 
 test("chunks that were written together are merged into one disk read", () => {

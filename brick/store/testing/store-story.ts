@@ -320,7 +320,7 @@ export class StoreWork {
     const epoch = store.protection.entryEpoch + 1;
     const pace = { stepChunks: 1000, rest: async () => {}, mayGoOn: () => true };
     const { sweptChunks } = store.counters;
-    await store.marks.take(epoch, [], []);
+    await store.marks.take(epoch, []);
     await store.marks.check(epoch, pace);
     await store.marks.sweep({ epoch, before: epoch + 1 }, pace, (name) => !keys.has(name));
     assert.equal(store.counters.sweptChunks - sweptChunks, unwanted.length, "a sweep finds all");

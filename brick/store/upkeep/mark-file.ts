@@ -1,8 +1,16 @@
 import { chunkKeyBytes } from "../../chunk/key.ts";
+import type { OwnedKey } from "../../chunk/owner.ts";
 import { crc32 } from "../../crc32.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/platform.ts";
 import { chunkKvKey, indexEnd } from "../index/store-keys.ts";
-import { MarkTable, markWords, tableSlotBytes, writeMark } from "./mark-table.ts";
+import {
+  type MarkKind,
+  MarkTable,
+  markKind,
+  markWords,
+  tableSlotBytes,
+  writeMark,
+} from "./mark-table.ts";
 
 /**
  * A large brick gets more marks in an epoch than fit its memory. So they are divided into ranges by
@@ -92,10 +100,10 @@ export class MarkFile {
     return chunkKvKey(first);
   }
 
-  add(key: Buffer, tag: number): void {
-    const range = this.#ranges[this.rangeOf(key)]!;
+  add(chunk: OwnedKey, kind: MarkKind = markKind.live): void {
+    const range = this.#ranges[this.rangeOf(chunk.key)]!;
     if (range.usedWords === range.block.length) this.#makeRoom(range);
-    writeMark(range.block, range.usedWords, key, tag);
+    writeMark(range.block, range.usedWords, chunk, kind);
     range.usedWords += markWords;
     range.count += 1;
     this.count += 1;
@@ -134,15 +142,28 @@ export class MarkFile {
   }
 
   /** All marks of a range. Null if any of them is lost, or if they are too many for a table. */
-  load(nth: number): Promise<MarkTable | null> {
+  async load(nth: number): Promise<MarkTable | null> {
+    const table = new MarkTable(this.#ranges[nth]?.count ?? 0, this.#tableSlotsMax);
+    return (await this.#readBlocks(nth, (marks) => table.addAll(marks))) && table;
+  }
+
+  /** See `MarkTable.matchReleased`. It sees every release that was added before this call. */
+  async matchReleased(nth: number, table: MarkTable): Promise<void> {
+    await this.#readBlocks(nth, (marks) => {
+      table.matchReleased(marks);
+      return true;
+    });
+  }
+
+  /** Hands out the marks of a range. Null if any is lost, or if `take` has returned false. */
+  #readBlocks(nth: number, take: (marks: Uint32Array) => boolean): Promise<true | null> {
     return this.#use(async () => {
       const range = this.#ranges[nth];
       if (range === undefined) return null;
-      const table = new MarkTable(range.count, this.#tableSlotsMax);
       let block = range.block.subarray(0, range.usedWords);
-      while (table.addAll(block.subarray(headWords))) {
+      while (take(block.subarray(headWords))) {
         const [number, checksum] = [block[0]!, block[1]!];
-        if (number === 0) return table;
+        if (number === 0) return true;
         const blockBytes = 4 * this.#blockWords;
         const bytes =
           this.#unwritten.get(number) ??

@@ -1,16 +1,34 @@
 import { chunkKeyBytes } from "../../chunk/key.ts";
+import {
+  noOwner,
+  type OwnedKey,
+  type Owner,
+  ownerInWords,
+  setOwnerWords,
+} from "../../chunk/owner.ts";
 
 /**
- * A mark is three words of 32 bits: the first eight bytes of a chunk's key, then its last two bytes
- * and a tag. The last bytes tell a chunk from its fragments, whose names differ only there. The tag
- * stands for the grain that names the chunk, so two tags show that grains share it; 0 is none.
+ * A mark is five words of 32 bits: the first eight bytes of a chunk's key, its last two bytes with
+ * the mark's kind, and the owner. The last bytes tell a chunk from its fragments, whose names
+ * differ only there.
  */
-export const markWords = 3;
+export const markWords = 5;
+const ownerWord = 3;
 
-export function writeMark(words: Uint32Array, at: number, key: Buffer, tag: number): void {
+/** A mark says that the map names a chunk, or that the brick has dropped it for a release. */
+export const markKind = { live: 0, released: 1 } as const;
+export type MarkKind = (typeof markKind)[keyof typeof markKind];
+
+export function writeMark(
+  words: Uint32Array,
+  at: number,
+  { key, owner }: OwnedKey,
+  kind: MarkKind,
+): void {
   words[at] = key.readUInt32BE(0);
   words[at + 1] = key.readUInt32BE(4);
-  words[at + 2] = (key.readUInt16BE(chunkKeyBytes - 2) << 16) | tag;
+  words[at + 2] = (key.readUInt16BE(chunkKeyBytes - 2) << 16) | kind;
+  setOwnerWords(words, at + ownerWord, owner);
 }
 
 /** What a mark keeps of this key, as a string. */
@@ -25,8 +43,7 @@ function nameOf(high: number, low: number, last: number): string {
 export const tableSlotBytes = 4 * markWords + 1;
 const loadMax = 7 / 8;
 const used = 1;
-const shared = 2;
-const matched = 4;
+const matched = 2;
 
 /** The marks of one range of keys, in a hash table with open addressing. Equal marks merge. */
 export class MarkTable {
@@ -41,26 +58,33 @@ export class MarkTable {
     this.#flags = new Uint8Array(slots);
   }
 
-  /** Returns false if the table is too small for them. */
+  /** Adds the live marks among these. Returns false if the table is too small for them. */
   addAll(marks: Uint32Array): boolean {
     const words = this.#words;
     const flags = this.#flags;
     for (let at = 0; at < marks.length; at += markWords) {
+      if ((marks[at + 2]! & 0xffff) !== markKind.live) continue;
       const slot = this.#slotOf(marks[at]!, marks[at + 1]!, marks[at + 2]! >>> 16);
       const to = slot * markWords;
-      const knownTag = words[to + 2]! & 0xffff;
-      const tag = marks[at + 2]! & 0xffff;
       if (flags[slot] === 0) {
         this.#size += 1;
         if (this.#size > loadMax * flags.length) return false;
         flags[slot] = used;
-        words[to] = marks[at]!;
-        words[to + 1] = marks[at + 1]!;
+        for (let word = 0; word < markWords; word += 1) words[to + word] = marks[at + word]!;
+      } else if (this.ownerOf(slot) !== ownerInWords(marks, at + ownerWord)) {
+        setOwnerWords(words, to + ownerWord, noOwner);
       }
-      if (knownTag === 0) words[to + 2] = marks[at + 2]!;
-      else if (tag !== 0 && tag !== knownTag) flags[slot]! |= shared;
     }
     return true;
+  }
+
+  /** Counts a chunk as found if one of these says that the owner of all its marks was released. */
+  matchReleased(marks: Uint32Array): void {
+    for (let at = 0; at < marks.length; at += markWords) {
+      if ((marks[at + 2]! & 0xffff) !== markKind.released) continue;
+      const slot = this.#slotOf(marks[at]!, marks[at + 1]!, marks[at + 2]! >>> 16);
+      if (this.ownerOf(slot) === ownerInWords(marks, at + ownerWord)) this.noteMatched(slot);
+    }
   }
 
   /** The slot of the mark for the key, or -1. Several keys may have the same mark. */
@@ -70,8 +94,9 @@ export class MarkTable {
     return this.#flags[slot] === 0 ? -1 : slot;
   }
 
-  isShared(slot: number): boolean {
-    return (this.#flags[slot]! & shared) !== 0;
+  /** The owner of all marks in the slot, or `noOwner` if they differ. */
+  ownerOf(slot: number): Owner {
+    return ownerInWords(this.#words, slot * markWords + ownerWord);
   }
 
   noteMatched(slot: number): void {

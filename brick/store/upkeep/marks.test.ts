@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noOwner } from "../../chunk/owner.ts";
 import { MiB } from "../../sizes.ts";
 import { ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { checkpoint, entryOf, keyOf, segments } from "../index/testing/chunk-index.ts";
+import { StoreCounters } from "../store-counters.ts";
 import { TracePlatform } from "../testing/trace-disk.ts";
 import { Marks, type PassPace } from "./marks.ts";
 import { Protection } from "./protection.ts";
@@ -22,11 +24,14 @@ async function checked() {
   checkpoint(index, kv);
   const noteChange = () => {};
   const protection = new Protection({ index, mayChange: () => true, noteChange });
-  const counters = { sweptChunks: 0, sweptBytes: 0, markLookUps: 0 };
+  const counters = new StoreCounters();
   const file = { disk, memoryBytes: MiB, mayGrow: () => true };
   const marks = new Marks({ ...file, kv, index, protection, counters, noteChange });
   const even = numbers.filter((number) => number % 2 === 0);
-  await marks.take(epoch, even.map(keyOf), even);
+  await marks.take(
+    epoch,
+    even.map((number) => ({ key: keyOf(number), owner: noOwner })),
+  );
   assert.ok(await marks.check(epoch, steadily));
   const isPinned = (name: string) => name === keyName(keyOf(3));
   return {

@@ -1,21 +1,30 @@
 import { assert } from "../../assert.ts";
 import { chunkKeyBytes } from "../../chunk/key.ts";
+import { noOwner, type OwnedKey } from "../../chunk/owner.ts";
 import { visitPairs } from "../../platform/kv-batch.ts";
 import type { Kv } from "../../platform/platform.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, decodeChunkEntry, readChunkKey } from "../index/store-keys.ts";
 import { MarkFile, type MarkFileDeps, removeMarkFiles } from "./mark-file.ts";
-import { type MarkTable, markName } from "./mark-table.ts";
+import { type MarkTable, markKind, markName } from "./mark-table.ts";
 import type { Protection } from "./protection.ts";
 
 /** The most missing chunks that are remembered. With more, all marks are looked up. */
 const lackingMax = 16_384;
+/** A round notes a release for each stored chunk, and so many more. Then its check may fail. */
+const spareReleasesMax = 65_536;
 
 export interface MarksDeps extends MarkFileDeps {
   readonly kv: Kv;
   readonly index: ChunkIndex;
   readonly protection: Protection;
-  readonly counters: { sweptChunks: number; sweptBytes: number; markLookUps: number };
+  readonly counters: {
+    sweptChunks: number;
+    sweptBytes: number;
+    releasedChunks: number;
+    releasedBytes: number;
+    markLookUps: number;
+  };
   /** An entry has changed without a write to the log, so a checkpoint may be due. */
   noteChange(): void;
 }
@@ -37,6 +46,7 @@ interface Round {
   /** The marks that are looked up, because the epoch before has found their chunks missing. */
   readonly toLookUp: ReadonlySet<string> | "all";
   readonly lacking: Set<string>;
+  releaseCount: number;
 }
 
 /** Gets a chunk's key, whose memory is reused, and its entry as of the last checkpoint. */
@@ -50,6 +60,8 @@ type Visit = (key: Buffer, stored: ChunkEntry) => void;
  * 1. The check finds the marks whose answer was wrong. If a brick finds one, or has lost marks, it
  *    gets them again (`recheck`), and answers truly. No brick sweeps before that.
  * 2. The sweep drops the chunks that have no mark, and were not protected lately.
+ *
+ * Both also correct the owners in the index, on which releases rely.
  *
  * A mark that cannot be kept is looked up, which protects its chunk without any file. So a full or
  * failing disk makes garbage collection slow, but does not stop it (docs/internals/garbage.md).
@@ -75,42 +87,42 @@ export class Marks {
   }
 
   /** Takes marks, and tells for each whether its chunk is here, or presumably so. */
-  async take(epoch: number, keys: readonly Buffer[], tags: readonly number[]): Promise<boolean[]> {
+  async take(epoch: number, chunks: readonly OwnedKey[]): Promise<boolean[]> {
     const round = this.#roundOf(epoch);
     const isOpen = this.mayKeep && round?.stage === "open" && round.file.hasRoom;
-    const keep = (at: number) => round!.file.add(keys[at]!, tags[at]!);
-    const has = await this.#answer(round, keys, isOpen ? round.toLookUp : "all", keep);
+    const keep = (at: number) => round!.file.add(chunks[at]!);
+    const has = await this.#answer(round, chunks, isOpen ? round.toLookUp : "all", keep);
     await round?.file.flush();
     return has;
   }
 
   /** Tells for each of these marks, which `take` has got before, whether its chunk is here. */
-  recheck(epoch: number, keys: readonly Buffer[]): Promise<boolean[]> {
+  recheck(epoch: number, chunks: readonly OwnedKey[]): Promise<boolean[]> {
     const round = this.#roundOf(epoch);
     const isKnown = round?.stage === "checked" && round.lacking.size < lackingMax;
-    return this.#answer(round, keys, isKnown ? round.lacking : "all", () => {});
+    return this.#answer(round, chunks, isKnown ? round.lacking : "all", () => {});
   }
 
   /** Looks up the marks in `toLookUp`, which protects their chunks. The others count as here. */
   async #answer(
     round: Round | null,
-    keys: readonly Buffer[],
+    chunks: readonly OwnedKey[],
     toLookUp: Round["toLookUp"],
     presume: (at: number) => void,
   ): Promise<boolean[]> {
     const { protection, counters } = this.#deps;
     const asked: number[] = [];
-    for (let at = 0; at < keys.length; at += 1) {
-      if (toLookUp === "all" || (toLookUp.size > 0 && toLookUp.has(markName(keys[at]!)))) {
+    for (let at = 0; at < chunks.length; at += 1) {
+      if (toLookUp === "all" || (toLookUp.size > 0 && toLookUp.has(markName(chunks[at]!.key)))) {
         asked.push(at);
       } else presume(at);
     }
     counters.markLookUps += asked.length;
-    const has = keys.map(() => true);
-    const found = await protection.protectMany(asked.map((at) => keys[at]!));
+    const has = chunks.map(() => true);
+    const found = await protection.protectMany(asked.map((at) => chunks[at]!));
     for (const [nth, at] of asked.entries()) {
       has[at] = found[nth]!;
-      if (!has[at] && round !== null) noteLacking(round, markName(keys[at]!));
+      if (!has[at] && round !== null) noteLacking(round, markName(chunks[at]!.key));
     }
     return has;
   }
@@ -130,9 +142,9 @@ export class Marks {
       const table = await this.#load(round, range);
       if (table === null) return this.#end(round);
       const match = (slot: number, name: string, entry: ChunkEntry | null) => {
-        if (entry === null || entry.damaged) return;
-        table.noteMatched(slot);
-        protection.noteSharing(name, entry, table.isShared(slot), epoch);
+        if (entry === null) return;
+        protection.noteMarks(name, entry, table.ownerOf(slot));
+        if (!entry.damaged) table.noteMatched(slot);
       };
       const isWhole = await this.#scan(round, range, pace, (key, stored) => {
         const slot = table.find(key);
@@ -145,6 +157,7 @@ export class Marks {
       await index.findMany(keys, (at, entry) => {
         match(table.find(keys[at]!), keyName(keys[at]!), entry);
       });
+      if (round.releaseCount > 0) await file.matchReleased(range, table);
       for (const name of table.unmatched()) {
         isTrue = false;
         noteLacking(round, name);
@@ -176,10 +189,13 @@ export class Marks {
       const table = await this.#load(round, range);
       if (table === null) return this.#end(round);
       const isWhole = await this.#scan(round, range, pace, (key, stored) => {
-        if (table.find(key) >= 0) return;
+        const slot = table.find(key);
+        if (slot >= 0 && (stored.owner !== noOwner || table.ownerOf(slot) === noOwner)) return;
         const name = keyName(key);
         const entry = index.findStored(name, stored);
-        if (entry === null || protection.isProtectedSince(before, entry) || isPinned(name)) return;
+        if (entry === null) return;
+        if (slot >= 0) return protection.restoreOwner(name, entry, table.ownerOf(slot), before);
+        if (protection.isProtectedSince(before, entry) || isPinned(name)) return;
         assert(round.stage === "checked", "only complete, checked marks decide what is garbage");
         index.remove(name, entry);
         counters.sweptChunks += 1;
@@ -188,8 +204,44 @@ export class Marks {
       });
       if (!isWhole) return false;
     }
+    protection.noteSwept(before);
     this.#end(round);
     return true;
+  }
+
+  /**
+   * Drops the chunks that only these owners have claimed, and returns the bytes of those that
+   * stay. `epoch` is the one that is being marked, or 0. Call `ChunkIndex.load` first.
+   */
+  release(epoch: number, chunks: readonly OwnedKey[], pinned: ReadonlySet<string>): number {
+    const { index, protection, counters, noteChange } = this.#deps;
+    const round = epoch === 0 ? null : this.#roundOf(epoch);
+    const keptBytes = new Map<string, number>();
+    for (const chunk of chunks) {
+      const name = keyName(chunk.key);
+      const entry = index.find(chunk.key, name);
+      if (entry === null) continue;
+      const isSoleOwner = entry.owner === chunk.owner && entry.owner !== noOwner;
+      if (!isSoleOwner || !protection.obeysReleases || pinned.has(name)) {
+        keptBytes.set(name, entry.lengthBytes);
+        continue;
+      }
+      index.remove(name, entry);
+      counters.releasedChunks += 1;
+      counters.releasedBytes += entry.lengthBytes;
+      if (round !== null) this.#noteRelease(round, chunk);
+    }
+    noteChange();
+    void round?.file.flush();
+    return [...keptBytes.values()].reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  /** The chunk may have a mark, or get one, and the check must not miss it. */
+  #noteRelease(round: Round, chunk: OwnedKey): void {
+    const isFull = round.releaseCount >= this.#deps.index.count + spareReleasesMax;
+    if (round.stage === "checked" || !round.file.hasRoom || isFull) return;
+    round.file.add(chunk, markKind.released);
+    round.releaseCount += 1;
   }
 
   async close(): Promise<void> {
@@ -212,7 +264,7 @@ export class Marks {
     const file = new MarkFile(this.#deps, epoch, this.#deps.index.count, this.#removed);
     const toLookUp = isUnsure ? "all" : lacking;
     this.#previous = last;
-    this.#current = { epoch, file, stage: "open", toLookUp, lacking: new Set() };
+    this.#current = { epoch, file, stage: "open", toLookUp, lacking: new Set(), releaseCount: 0 };
     return this.#current;
   }
 

@@ -1,13 +1,6 @@
-import { KiB, sectorBytes } from "../../sizes.ts";
+import { noOwner, type OwnedKey, type Owner, ownerAfterClaim } from "../../chunk/owner.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, gcEpochMask } from "../index/store-keys.ts";
-
-/** Sharing is not tracked for chunks up to this length, which are hardly ever split. */
-const untrackedBytesMax = 4 * KiB;
-
-export function mayBeShared(chunkSectors: number): boolean {
-  return chunkSectors * sectorBytes > untrackedBytesMax;
-}
 
 interface ProtectionDeps {
   readonly index: ChunkIndex;
@@ -22,6 +15,10 @@ interface ProtectionDeps {
  * epoch of garbage collection it was last protected: written, found by a write of the same bytes,
  * or asked for by key. That need not be durable, because a brick that has restarted does not sweep
  * for two epochs (docs/internals/garbage.md).
+ *
+ * Each protection is also a *claim* by an owner, and a second owner makes the chunk shared. That
+ * need not be durable either: the brick ignores releases until its first sweep, whose marks have
+ * corrected the owners (docs/internals/release.md).
  */
 export class Protection {
   readonly #deps: ProtectionDeps;
@@ -29,9 +26,23 @@ export class Protection {
   #clock = 0;
   /** The last epoch in which a chunk was protected but its entry could not say so. */
   #unrecordedIn = -1;
+  /** Marks have stood in for all claims before this epoch. */
+  #markedBefore: number;
 
   constructor(deps: ProtectionDeps) {
     this.#deps = deps;
+    // An empty store has no claim to forget.
+    this.#markedBefore = deps.index.count === 0 ? 0 : -1;
+  }
+
+  /** Whether the index knows of every claim, and can take further changes. */
+  get obeysReleases(): boolean {
+    return this.#unrecordedIn < this.#markedBefore && this.#deps.mayChange();
+  }
+
+  /** Call after a whole sweep of the chunks that were last protected before this epoch. */
+  noteSwept(before: number): void {
+    this.#markedBefore = before;
   }
 
   /** What the entry of a chunk that is written now gets. */
@@ -47,21 +58,21 @@ export class Protection {
    * Protects a chunk, whose `entry` is from `find`, and tells whether it is here and intact. A
    * damaged one is kept too: it may be the only copy, and the read error may pass.
    */
-  protect(key: Buffer, entry: ChunkEntry | null, isShared = false): boolean {
+  protect(key: Buffer, claimed: Owner, entry: ChunkEntry | null): boolean {
     if (entry === null) return false;
-    const shared = entry.shared || (isShared && entry.lengthBytes > untrackedBytesMax);
+    const owner = ownerAfterClaim(entry.owner, claimed);
     const gcEpoch = this.entryEpoch;
-    if (entry.gcEpoch === gcEpoch && entry.shared === shared) return !entry.damaged;
-    if (!this.#change(keyName(key), { ...entry, gcEpoch, shared }))
-      this.#unrecordedIn = this.#clock;
+    if (entry.gcEpoch === gcEpoch && entry.owner === owner) return !entry.damaged;
+    this.#record(keyName(key), { ...entry, gcEpoch, owner });
     return !entry.damaged;
   }
 
   /** Looks the chunks up, protects them, and tells for each whether it is here. */
-  async protectMany(keys: readonly Buffer[], areShared = false): Promise<boolean[]> {
+  async protectMany(chunks: readonly OwnedKey[]): Promise<boolean[]> {
     const has: boolean[] = [];
+    const keys = chunks.map(({ key }) => key);
     await this.#deps.index.findMany(keys, (at, entry) => {
-      has[at] = this.protect(keys[at]!, entry, areShared);
+      has[at] = this.protect(keys[at]!, chunks[at]!.owner, entry);
     });
     return has;
   }
@@ -72,20 +83,27 @@ export class Protection {
     return this.#clock - age >= epoch || this.#unrecordedIn >= epoch;
   }
 
-  /**
-   * Notes whether the marks of `epoch` came from several grains. Splitting such a chunk would cost
-   * space. A copy that was made lately may have no mark yet, so it stays shared.
-   */
-  noteSharing(name: string, entry: ChunkEntry, shared: boolean, epoch: number): void {
-    if (entry.shared === shared || entry.lengthBytes <= untrackedBytesMax) return;
-    if (shared || !this.isProtectedSince(epoch - 1, entry))
-      this.#change(name, { ...entry, shared });
+  /** Applies the claims that a chunk's marks stand for. `marked` is their common owner, if any. */
+  noteMarks(name: string, entry: ChunkEntry, marked: Owner): void {
+    const owner = ownerAfterClaim(entry.owner, marked);
+    if (owner !== entry.owner) this.#record(name, { ...entry, owner });
   }
 
-  #change(name: string, entry: ChunkEntry): boolean {
-    if (!this.#deps.mayChange()) return false;
+  /**
+   * Gives a shared chunk the common owner of its marks. A chunk that was claimed since `before`
+   * stays shared, because that reference may have no mark yet.
+   */
+  restoreOwner(name: string, entry: ChunkEntry, owner: Owner, before: number): void {
+    if (entry.owner !== noOwner || this.isProtectedSince(before, entry)) return;
+    this.#record(name, { ...entry, owner });
+  }
+
+  #record(name: string, entry: ChunkEntry): void {
+    if (!this.#deps.mayChange()) {
+      this.#unrecordedIn = this.#clock;
+      return;
+    }
     this.#deps.index.update(name, entry);
     this.#deps.noteChange();
-    return true;
   }
 }

@@ -229,7 +229,7 @@ export class SegmentCleaner {
       const now = this.#entryNow(segment, found);
       if (now === null || now.damaged) return;
       assert(location.segment !== segment.number, "a copy leaves the segment that is cleaned");
-      const entry = { ...chunkEntry(moved, location), shared: now.shared, gcEpoch: now.gcEpoch };
+      const entry = { ...chunkEntry(moved, location), owner: now.owner, gcEpoch: now.gcEpoch };
       outboardFile.move(key, now, entry);
       index.set(keyName(key), entry, now);
     };

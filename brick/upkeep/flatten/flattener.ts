@@ -11,10 +11,12 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import { extentBytes, recordHeaderBytes } from "../../map/table/grain.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
+import type { Calls } from "../../rpc/calls.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
 import type { MapWalk, Page } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
+import { MergedClaims } from "./merged-claims.ts";
 
 /**
  * Builds the merged branches of flattenings (cluster/flattening.ts) in the shards that this brick
@@ -33,6 +35,7 @@ const urgentFromCount = 2 * flattenFromCount;
 
 interface FlattenerDeps {
   readonly platform: Platform;
+  readonly calls: Calls;
   readonly walk: MapWalk;
   readonly share: TimeShare;
   state(): ClusterState;
@@ -97,7 +100,7 @@ export function addFlattener(deps: FlattenerDeps): void {
       .readersOf(deps.state(), origins[0]!.branch)
       .some((it) => it.points.length > urgentFromCount);
 
-  const visit = ({ replica, walk, entries }: Page): Promise<boolean> | boolean => {
+  const visit = async ({ replica, walk, entries, mayGoOn }: Page): Promise<boolean> => {
     const [state, flattening] = [deps.state(), flatteningIn(replica)!];
     // Shards take turns, so that a large volume does not hold up the small ones.
     walk.rank += 1;
@@ -109,8 +112,16 @@ export function addFlattener(deps: FlattenerDeps): void {
         (origin) => origin.branch === ownBranch(branch) && value.generation < origin.generation,
       );
     const grains = new Set(entries.filter(isInOrigin).map(({ grain }) => grain));
-    const records = mergedRecords(replica, branches, state, flattening, grains);
-    if (records === null || records.length === 0) return records !== null;
+    const read = () => mergedRecords(replica, branches, deps.state(), flattening, grains);
+    const planned = read();
+    if (planned === null || planned.records.length === 0) return planned !== null;
+    const claims = new MergedClaims(deps.calls, state.gcEpoch);
+    await claims.claim(state, planned.sources);
+    // The sources may have been moved or dropped meanwhile.
+    const merged = mayGoOn() ? read() : null;
+    if (merged === null || !claims.cover(deps.state(), merged.sources)) return false;
+    const { records } = merged;
+    if (records.length === 0) return true;
     const { promise, resolve } = Promise.withResolvers<void>();
     assert(walk.goal === String(flattening.branch), "records go to the branch they were read for");
     assert(!deps.isMarking(replica), "no record is copied behind a pass of marks");

@@ -4,6 +4,7 @@ import { EpochDemand, type GarbageView } from "./epoch-demand.ts";
 import { gcOptionsDefault } from "./gc-options.ts";
 
 const rested: GarbageView = {
+  ignoresReleases: false,
   nowMs: 0,
   gcEpoch: 7,
   marked: 7,

@@ -12,6 +12,8 @@ const headroomShare = 1 / 8;
 const tightShare = 1 / 4;
 /** This fraction of the usual garbage threshold is enough to join a GC that another brick began. */
 const joiningShare = 1 / 2;
+/** A brick that knows of no garbage waits this many times `idleMs`: by default, a day. */
+const uncountedWaits = 24;
 
 export interface GarbageView {
   readonly nowMs: number;
@@ -19,8 +21,10 @@ export interface GarbageView {
   readonly marked: number;
   /** Whether the current marks allow this brick to sweep. */
   readonly maySweep: boolean;
-  /** Mapped bytes overwritten or unmapped since this brick started. */
+  /** The garbage that was left to sweeps since this brick started. */
   readonly releasedBytes: number;
+  /** True until a sweep has shown the brick which of its chunks are shared. */
+  readonly ignoresReleases: boolean;
   readonly capacityBytes: number;
   /** Bytes that hosts can still write to this brick before a sweep must free space. */
   readonly headroomBytes: number;
@@ -48,6 +52,7 @@ export class EpochDemand {
   /** Snapshots or recovery points have expired since the last request for epochs. */
   #hasExpired = false;
   #hasLeftovers = false;
+  #hasChanges = false;
   /** GC epochs up to this one run at top priority, however much space is free. */
   #hurriedTo = 0;
   /** The epoch whose marks this brick's last sweep used. */
@@ -77,6 +82,11 @@ export class EpochDemand {
     this.#hasLeftovers = true;
   }
 
+  /** Data are being overwritten. Failed writes and failovers leave garbage that nobody counts. */
+  noteChanges(): void {
+    this.#hasChanges = true;
+  }
+
   /**
    * Whether to sweep now, using the marks of GC epoch `marked`. A brick normally waits for the
    * newest epoch that it requested, so that one sweep serves them all. After a volume deletion it
@@ -101,14 +111,16 @@ export class EpochDemand {
     const { gcEpoch, marked, releasedBytes, nowMs, capacityBytes, headroomBytes, isShort } = view;
     const released = releasedBytes - this.#releasedBytes;
     const isAny = released > 0 || this.#hasExpired || this.#hasLeftovers;
-    const urgent = isShort || this.#hurriedTo > gcEpoch;
-    const waited = nowMs - this.#askedMs >= this.#options.idleMs;
+    const waitMs = (isAny ? 1 : uncountedWaits) * this.#options.idleMs;
+    const isOverdue = (isAny || this.#hasChanges) && nowMs - this.#askedMs >= waitMs;
     // Each collection visits all live data, so it is cheaper to let garbage accumulate.
     const worthBytes = Math.min(
       this.#options.releasedShare * capacityBytes,
       headroomShare * Math.max(1, headroomBytes),
     );
     const isWorthIt = (share: number) => released >= share * worthBytes;
+    const isPilingUp = view.ignoresReleases && this.#waitingBytes + released > worthBytes;
+    const urgent = isShort || isPilingUp || this.#hurriedTo > gcEpoch;
     const isTight = headroomBytes < tightShare * capacityBytes;
     // After a restart, the amount of older garbage is unknown, so collect once.
     const isFirst = this.#wantedEpoch === null;
@@ -123,8 +135,8 @@ export class EpochDemand {
     // Continuous marking would starve the sweeps, so allow it only while hosts are waiting.
     const more = this.#isSweepPending()
       ? isShort && isAny
-      : isWorthIt(1) || (isAny && urgent) || (this.#hasExpired && isTight);
-    if (isFirst || joins || more || (isAny && waited)) {
+      : isWorthIt(1) || (isAny && urgent) || (this.#hasExpired && isTight) || view.ignoresReleases;
+    if (isFirst || joins || more || isOverdue) {
       const isSweeping = this.#isSweepPending() && marked >= this.#wantedEpoch!;
       this.#want(joins && !isFirst ? gcEpoch - 1 : gcEpoch);
       this.#waitingBytes += released;
@@ -133,6 +145,7 @@ export class EpochDemand {
       this.#askedMs = nowMs;
       this.#hasExpired = false;
       this.#hasLeftovers = false;
+      this.#hasChanges = false;
     }
     // This brick was down during a GC epoch and missed marks. It needs two more to sweep.
     const missed = marked >= this.#wantedEpoch! && this.#isSweepPending();

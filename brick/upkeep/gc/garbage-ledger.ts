@@ -2,11 +2,11 @@ import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { epochsToWait } from "./epoch-demand.ts";
 
 /** The shortest GC round that the throttle assumes. With the leader's steps, one takes 500 ms. */
-const roundMsMin = 750;
+export const roundMsMin = 750;
 
 /** A brick's cumulative garbage counters since it started, in bytes. */
 export interface GarbageTotals {
-  /** Bytes overwritten or unmapped in the brick's map replicas. */
+  /** Bytes that may have become garbage on the brick, and that no release has freed. */
   readonly releasedBytes: number;
   readonly sweptBytes: number;
 }

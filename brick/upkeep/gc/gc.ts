@@ -1,12 +1,19 @@
 import { encodeChunkHasReply } from "../../chunk/chunk-messages.ts";
-import { chunkMarkMessage, decodeChunkMark } from "../../chunk/mark-messages.ts";
+import {
+  type ChunkReleases,
+  chunkMarkMessage,
+  chunkReleaseMessage,
+  decodeChunkMark,
+} from "../../chunk/mark-messages.ts";
 import type { SpacePressure } from "../../cluster/brick-reports.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
-import { markPassOf, mayKeepMarks } from "../../cluster/epochs.ts";
+import { markPassOf, mayGetReleases, mayKeepMarks } from "../../cluster/epochs.ts";
 import { slackOf, splitSlackMax } from "../../cluster/placement/slack.ts";
 import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
 import type { MapService } from "../../map/map-service.ts";
+import { pendingChunkNames } from "../../map/replica/pending-changes.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
+import { Throughput } from "../../metrics/throughput.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Worker, Workers } from "../../platform/workers.ts";
@@ -16,11 +23,12 @@ import type { GarbageEstimate } from "../../store/space/space-gauge.ts";
 import type { Store } from "../../store/store.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
-import { GarbageLedger, type GarbageTotals } from "./garbage-ledger.ts";
+import { GarbageLedger, type GarbageTotals, roundMsMin } from "./garbage-ledger.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";
 import { isAnyBrickDown } from "./mark-page.ts";
 import { type MarkCounters, MarkWalk } from "./mark-walk.ts";
 import { releaseBetween } from "./released-data.ts";
+import { Releaser, releaseDelayMs } from "./releaser.ts";
 import { type PastCount, SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
 import { StallWatch } from "./stall-watch.ts";
 import { Sweeper } from "./sweep.ts";
@@ -38,6 +46,8 @@ const shortUrgency = 1 / 2;
  * after a few minutes, and a "no space" error is more useful to them.
  */
 const reclaimingMsMax = 60_000;
+/** Other bricks learn what clones have covered in steps of this share of the capacity. */
+const coveredStepShare = 1 / 1024;
 
 interface GcDeps {
   readonly platform: Platform;
@@ -61,16 +71,23 @@ interface GcDeps {
 }
 
 /**
- * Chunks are immutable and may be shared, so an overwrite cannot free them directly. A distributed
- * mark and sweep does (docs/internals/garbage.md), and this is one brick's part in it. The brick
- * marks the chunks that its shards reference, on the bricks that hold them. It sweeps its own
- * unmarked chunks, and cleans the segments of its log.
+ * An overwrite releases the old chunks (releaser.ts), but that cannot free shared ones. A
+ * distributed mark and sweep does (docs/internals/garbage.md), and this is one brick's part in it.
+ * The brick marks the chunks that its shards reference, on the bricks that hold them. It sweeps its
+ * own unmarked chunks, and cleans the segments of its log.
  */
 export class Gc {
   readonly #deps: GcDeps;
   readonly #options: GcOptions;
   readonly #marks: MarkWalk;
   readonly #sweeper: Sweeper;
+  readonly #releaser: Releaser;
+  /** About as many bytes as were released lately are on their way to being released. */
+  readonly #released = new Throughput(3 * releaseDelayMs);
+  /** The estimated garbage that primaries have taken back. */
+  #withdrawnBytes = 0;
+  /** `MapCounters.coveredBytes` when it was last seen, and when it was last told to others. */
+  readonly #covered = { seenBytes: 0, toldBytes: 0 };
   readonly #demand: EpochDemand;
   readonly #pastSpace: SnapshotSpaceWalk;
   readonly #visibleSpace: VisibleSpace;
@@ -100,6 +117,7 @@ export class Gc {
     };
     this.#marks = new MarkWalk(shared);
     this.#sweeper = new Sweeper(shared);
+    this.#releaser = new Releaser(deps);
     this.#demand = new EpochDemand(this.#options);
     this.#pastSpace = new SnapshotSpaceWalk(shared);
     this.#visibleSpace = new VisibleSpace(shared);
@@ -171,7 +189,7 @@ export class Gc {
 
   /** The GC epoch that this brick asks the cluster leader to run, if any. */
   garbage(): { wantedEpoch: number; urgent: boolean } | undefined {
-    const { map, store } = this.#deps;
+    const { store } = this.#deps;
     const state = this.#deps.state();
     if (state.version === 0) return undefined;
     const maySweep = this.#sweeper.dropBefore() !== null;
@@ -183,7 +201,8 @@ export class Gc {
       gcEpoch: state.gcEpoch,
       marked: state.gc.marked,
       maySweep,
-      releasedBytes: map.counters.releasedBytes,
+      releasedBytes: store.counters.unreleasedBytes,
+      ignoresReleases: this.#ignoresReleases(),
       capacityBytes: store.space().capacityBytes,
       headroomBytes: store.gauge.headroomBytes(),
       isShort: this.#urgency() >= shortUrgency || (areSplitsDue && !maySweep),
@@ -202,6 +221,7 @@ export class Gc {
       throttled: store.throttle.isThrottling,
       reclaiming: this.#isReclaiming(),
       outOfSpace: gauge.isOutOfSpace(),
+      ignoresReleases: this.#ignoresReleases(),
       counting: this.sweptEpoch === 0 || !this.#deps.isHiddenCounted(),
     };
   }
@@ -209,6 +229,7 @@ export class Gc {
   /** Resolves once no background step uses the store any more. */
   async close(): Promise<void> {
     this.#closed = true;
+    this.#releaser.close();
     await Promise.all([this.#sweeping.close(), this.#cleaning.close(), ...this.#running]);
   }
 
@@ -217,27 +238,40 @@ export class Gc {
   }
 
   #totals(): GarbageTotals {
-    const { map, store } = this.#deps;
-    return { releasedBytes: map.counters.releasedBytes, sweptBytes: store.counters.sweptBytes };
+    const { unreleasedBytes, sweptBytes } = this.#deps.store.counters;
+    return {
+      releasedBytes: unreleasedBytes,
+      sweptBytes: sweptBytes + this.#withdrawnBytes,
+    };
+  }
+
+  #ignoresReleases(): boolean {
+    const { store, self } = this.#deps;
+    return !store.protection.obeysReleases || !mayGetReleases(this.#deps.state(), self);
   }
 
   #ownGarbage(): GarbageBytes {
+    const storedBytes = this.#deps.store.gauge.storedBytes();
     return {
-      storedBytes: this.#deps.store.gauge.storedBytes(),
-      releasedBytes: this.#ledger.unsweptBytes(this.#totals()),
+      storedBytes,
+      releasedBytes: Math.min(storedBytes, this.#ledger.unsweptBytes(this.#totals())),
       hiddenBytes: this.#deps.hiddenBytes(),
     };
   }
 
-  /** Estimates this brick's part of the cluster's garbage, assuming it is spread like the data. */
+  /** Estimates this brick's garbage. Hidden bytes are assumed to be spread like the data. */
   #estimate(): GarbageEstimate {
+    const nowMs = this.#nowMs();
     const own = this.#ownGarbage();
-    const { released, hidden } = garbageShares(this.#deps.state(), this.#deps.self, own);
-    return {
-      releasedBytes: Math.round(released * own.storedBytes),
-      hiddenBytes: this.#stall.isStalled ? 0 : Math.round(hidden * own.storedBytes),
-      roundMs: this.#ledger.roundMs(this.#nowMs()),
-    };
+    const { hidden } = garbageShares(this.#deps.state(), this.#deps.self, own);
+    const hiddenBytes = this.#stall.isStalled ? 0 : Math.round(hidden * own.storedBytes);
+    const releasedBytes = own.releasedBytes + this.#released.recentBytes(nowMs);
+    // Only the garbage that no release frees has to wait for a round.
+    const sweptShare = this.#ignoresReleases()
+      ? 1
+      : own.releasedBytes / (releasedBytes + hiddenBytes + 1);
+    const roundMs = Math.max(roundMsMin, sweptShare * this.#ledger.roundMs(nowMs));
+    return { releasedBytes, hiddenBytes, roundMs };
   }
 
   /** The gauge asks several times for each put, so an estimate is reused for up to 1 ms. */
@@ -284,7 +318,7 @@ export class Gc {
       (brick) => isReachable(brick) && (brick.pressure?.throttled || brick.pressure?.reclaiming),
     );
     if (isAwaited) return 1;
-    return Math.min(1, this.#estimate().releasedBytes / Math.max(1, gauge.headroomBytes()));
+    return Math.min(1, this.#ownGarbage().releasedBytes / Math.max(1, gauge.headroomBytes()));
   }
 
   #serve(): void {
@@ -295,6 +329,34 @@ export class Gc {
       const protecting = this.#untilDone(store.chunks.protectMany(marks));
       void protecting.then((has) => reply(encodeChunkHasReply(has)));
     });
+    calls.handle(chunkReleaseMessage, (releases, reply) => {
+      if (this.#closed) return;
+      void this.#untilDone(this.#release(releases)).then(() => reply(Buffer.alloc(0)));
+    });
+  }
+
+  async #release({ gcEpoch, chunks, garbageBytes }: ChunkReleases): Promise<void> {
+    const { store, map } = this.#deps;
+    await store.chunks.load(chunks.map(({ key }) => key));
+    const { releasedBytes } = store.counters;
+    const keptBytes = store.marks.release(gcEpoch, chunks, pendingChunkNames(map.replicas()));
+    this.#released.add(this.#nowMs(), store.counters.releasedBytes - releasedBytes);
+    store.counters.unreleasedBytes += keptBytes + Math.max(0, garbageBytes);
+    const unsweptBytes = this.#ledger.unsweptBytes(this.#totals()) - keptBytes;
+    this.#withdrawnBytes += Math.max(0, Math.min(-garbageBytes, unsweptBytes));
+    this.#demand.noteChanges();
+  }
+
+  /** Only marks can tell whether anybody else reads what clones have covered of their origins. */
+  #reportCovered(): void {
+    const { map, store } = this.#deps;
+    const { coveredBytes } = map.counters;
+    const covered = this.#covered;
+    if (coveredBytes > covered.seenBytes) this.#demand.noteLeftovers();
+    covered.seenBytes = coveredBytes;
+    if (coveredBytes - covered.toldBytes <= coveredStepShare * store.gauge.capacity.bytes) return;
+    this.#releaser.spreadGarbage(coveredBytes - covered.toldBytes);
+    covered.toldBytes = coveredBytes;
   }
 
   /** Checks and sweeps take turns, because a check must see all that earlier sweeps drop. */
@@ -309,6 +371,7 @@ export class Gc {
     }
     if (await this.#sweeper.check()) this.#deps.nudge();
     this.#watchForStall();
+    this.#reportCovered();
     const { gc, gcEpoch } = this.#deps.state();
     return gc.marked < gcEpoch ? urgentIdleMs : this.#pollMs();
   }
@@ -320,7 +383,7 @@ export class Gc {
       nowMs,
       headroomBytes: gauge.headroomBytes(),
       stepBytes: gauge.limits().stepBytes,
-      sweptBytes: counters.sweptBytes,
+      sweptBytes: counters.sweptBytes + counters.releasedBytes,
       roundMs: this.#ledger.roundMs(nowMs),
       isAnyBrickDown: isAnyBrickDown(this.#deps.state()),
     });

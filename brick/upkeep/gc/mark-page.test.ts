@@ -3,6 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { withLayout } from "../../../control/state/testing/machine-layout.ts";
 import { decodeChunkMark, encodeChunkMark } from "../../chunk/mark-messages.ts";
+import type { OwnedKey } from "../../chunk/owner.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { type Correction, MarkPage } from "./mark-page.ts";
 
@@ -35,19 +36,21 @@ function stateOf(count: number, away: readonly number[] = []): ClusterState {
 }
 
 const key = (seed: number) => Buffer.alloc(32, seed);
+const owned = (seed: number) => ({ key: key(seed), owner: 100 + seed });
 
 /** The keys to send to each brick, as text. */
-function shown(questions: Map<number, Buffer[]>): string[] {
+function shown(questions: Map<number, (Buffer | OwnedKey)[]>): string[] {
   return [...questions].map(
-    ([brick, keys]) => `${brick}: ${keys.map((chunkKey) => chunkKey[0]).join(" ")}`,
+    ([brick, keys]) =>
+      `${brick}: ${keys.map((chunk) => ("key" in chunk ? chunk.key : chunk)[0]).join(" ")}`,
   );
 }
 
 test("GC asks each listed brick once per chunk, and no others if all have their copy", () => {
   const page = new MarkPage();
-  page.add(key(7), [1, 2], 2);
-  page.add(key(7), [1, 3], 3);
-  page.add(key(8), [2, 3], 2);
+  page.add({ ...owned(7), holders: [1, 2] }, 2);
+  page.add({ ...owned(7), holders: [1, 3] }, 3);
+  page.add({ ...owned(8), holders: [2, 3] }, 2);
   const state = stateOf(4);
   const questions = page.byHolder(state);
   assert.deepEqual(shown(questions).sort(), ["1: 7", "2: 7 8", "3: 7 8"]);
@@ -64,36 +67,36 @@ test("GC asks each listed brick once per chunk, and no others if all have their 
 
 test("if GC finds too few copies, it asks all other bricks and corrects the map", () => {
   const page = new MarkPage();
-  page.add(key(7), [1, 2], 2);
+  page.add({ ...owned(7), holders: [1, 2] }, 2);
   const state = stateOf(4);
   page.byHolder(state);
-  page.noteAnswer(1, [key(7)], [true]);
-  page.noteAnswer(2, [key(7)], [false]);
+  page.noteAnswer(1, [owned(7)], [true]);
+  page.noteAnswer(2, [owned(7)], [false]);
   assert.deepEqual(shown(page.byOtherBrick(state)), ["3: 7", "4: 7"]);
-  page.noteAnswer(3, [key(7)], [false]);
-  page.noteAnswer(4, [key(7)], [true]);
-  assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1, 4], surplus: 0 }]);
+  page.noteAnswer(3, [owned(7)], [false]);
+  page.noteAnswer(4, [owned(7)], [true]);
+  assert.deepEqual(page.corrections(state), [{ ...owned(7), holders: [1, 4], surplus: 0 }]);
 });
 
 test("GC does not ask a brick that is down, and the map still lists its copy", () => {
   const page = new MarkPage();
-  page.add(key(7), [1, 2], 2);
+  page.add({ ...owned(7), holders: [1, 2] }, 2);
   const state = stateOf(3, [2]);
   assert.deepEqual(shown(page.byHolder(state)), ["1: 7"]);
-  page.noteAnswer(1, [key(7)], [true]);
+  page.noteAnswer(1, [owned(7)], [true]);
   assert.deepEqual(shown(page.byOtherBrick(state)), ["3: 7"]);
-  page.noteAnswer(3, [key(7)], [true]);
-  assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1, 3, 2], surplus: 0 }]);
+  page.noteAnswer(3, [owned(7)], [true]);
+  assert.deepEqual(page.corrections(state), [{ ...owned(7), holders: [1, 3, 2], surplus: 0 }]);
 });
 
 test("GC leaves a chunk's locations in the map alone while it has found too few copies", () => {
   const page = new MarkPage();
-  page.add(key(7), [1, 2], 2);
+  page.add({ ...owned(7), holders: [1, 2] }, 2);
   // Brick 3 has just returned, and may have the chunk.
   const state = stateOf(3, [3]);
   page.byHolder(state);
-  page.noteAnswer(1, [key(7)], [true]);
-  page.noteAnswer(2, [key(7)], [false]);
+  page.noteAnswer(1, [owned(7)], [true]);
+  page.noteAnswer(2, [owned(7)], [false]);
   assert.deepEqual(shown(page.byOtherBrick(state)), []);
   assert.deepEqual(page.corrections(state), []);
 });
@@ -102,7 +105,7 @@ test("a pinned copy is never dropped as surplus, even while its brick is down", 
   for (const away of [[], [4]]) {
     for (let seed = 1; seed <= 20; seed += 1) {
       const page = new MarkPage();
-      page.add(key(seed), [1, 2, 3, 4], 2, [4]);
+      page.add({ ...owned(seed), holders: [1, 2, 3, 4] }, 2, [4]);
       const state = stateOf(4, away);
       allHave(page, state);
       const [{ holders, surplus }] = page.corrections(state) as [Correction];
@@ -117,7 +120,7 @@ test("a pinned copy is never dropped as surplus, even while its brick is down", 
     }
   }
   const page = new MarkPage();
-  page.add(key(7), [1, 2, 3], 2, [1, 2, 3]);
+  page.add({ ...owned(7), holders: [1, 2, 3] }, 2, [1, 2, 3]);
   allHave(page, stateOf(3));
   assert.deepEqual(page.corrections(stateOf(3)), [], "each of them is a pinned brick");
 });
@@ -137,8 +140,8 @@ function allHave(page: MarkPage, state: ClusterState): void {
 
 test("the map keeps only the wanted number of locations for an over-replicated chunk", () => {
   const page = new MarkPage();
-  page.add(key(7), [1, 2, 3, 4], 2);
-  page.add(key(8), [1, 2], 2);
+  page.add({ ...owned(7), holders: [1, 2, 3, 4] }, 2);
+  page.add({ ...owned(8), holders: [1, 2] }, 2);
   const state = stateOf(4);
   allHave(page, state);
   const [correction, ...others] = page.corrections(state);
@@ -151,14 +154,14 @@ test("the map keeps only the wanted number of locations for an over-replicated c
 test("only copies that bricks confirm, not those the map lists, can make a surplus", () => {
   const named = [1, 2, 3];
   const lacking = new MarkPage();
-  lacking.add(key(7), named, 2);
+  lacking.add({ ...owned(7), holders: named }, 2);
   const state = stateOf(3);
   lacking.byHolder(state);
-  for (const brick of named) lacking.noteAnswer(brick, [key(7)], [brick !== 2]);
-  assert.deepEqual(lacking.corrections(state), [{ key: key(7), holders: [1, 3], surplus: 0 }]);
+  for (const brick of named) lacking.noteAnswer(brick, [owned(7)], [brick !== 2]);
+  assert.deepEqual(lacking.corrections(state), [{ ...owned(7), holders: [1, 3], surplus: 0 }]);
   for (const away of [stateOf(3, [3]), stateOf(3)]) {
     const page = new MarkPage();
-    page.add(key(7), named, 2);
+    page.add({ ...owned(7), holders: named }, 2);
     const bricks = { ...away.bricks, 3: { ...away.bricks[3]!, status: "draining" as const } };
     const leaving = { ...away, bricks };
     allHave(page, leaving);
@@ -175,7 +178,7 @@ test("the copies kept after dropping surplus ones are spread over failure domain
   const state = { ...plain, bricks: Object.fromEntries(bricks) };
   for (let seed = 1; seed < 50; seed += 1) {
     const page = new MarkPage();
-    page.add(key(seed), [1, 2, 3, 4], 2);
+    page.add({ ...owned(seed), holders: [1, 2, 3, 4] }, 2);
     allHave(page, state);
     assert.ok(page.corrections(state)[0]!.holders.includes(4));
   }
@@ -183,18 +186,18 @@ test("the copies kept after dropping surplus ones are spread over failure domain
 
 test("the map keeps a chunk's recorded locations even if no brick has the chunk", () => {
   const page = new MarkPage();
-  page.add(key(7), [1], 1);
+  page.add({ ...owned(7), holders: [1] }, 1);
   const state = stateOf(2);
   page.byHolder(state);
-  page.noteAnswer(1, [key(7)], [false]);
+  page.noteAnswer(1, [owned(7)], [false]);
   page.byOtherBrick(state);
-  page.noteAnswer(2, [key(7)], [false]);
+  page.noteAnswer(2, [owned(7)], [false]);
   assert.deepEqual(page.corrections(state), []);
 });
 
 test("GC mark messages round-trip, and random bytes do not crash the decoder", () => {
-  const keys = [key(1), key(2), key(3)];
-  const marks = { gcEpoch: 2 ** 32 - 1, source: "walk", keys, tags: [0, 1, 65_535] } as const;
+  const chunks = [1, 2, 3].map(owned);
+  const marks = { gcEpoch: 2 ** 32 - 1, source: "walk", chunks } as const;
   const body = Buffer.concat(encodeChunkMark(marks));
   assert.deepEqual(decodeChunkMark(body), marks);
   assert.equal(body.subarray(0, 8).toString("hex"), "01010003ffffffff");
@@ -209,8 +212,8 @@ test("GC mark messages round-trip, and random bytes do not crash the decoder", (
 /** The chunk's corrected list of bricks, if every listed brick that is up has its copy. */
 function namedAfter(state: ClusterState, holders: number[], pins: number[] = []) {
   const page = new MarkPage();
-  page.add(key(7), holders, 2, pins);
-  for (const brick of page.byHolder(state).keys()) page.noteAnswer(brick, [key(7)], [true]);
+  page.add({ ...owned(7), holders: holders }, 2, pins);
+  for (const brick of page.byHolder(state).keys()) page.noteAnswer(brick, [owned(7)], [true]);
   return page.corrections(state)[0]?.holders ?? holders;
 }
 
@@ -223,23 +226,23 @@ test("a correction never names more bricks than a record can hold", () => {
   const state = withLayout(stateOf(10), "aaaaaaaabb");
   const pins = [1, 2, 3, 4, 5, 6, 7, 8];
   const page = new MarkPage();
-  page.add(key(7), pins, 2, pins);
-  page.add(key(7), [9, 10], 2);
+  page.add({ ...owned(7), holders: pins }, 2, pins);
+  page.add({ ...owned(7), holders: [9, 10] }, 2);
   allHave(page, state);
   assert.deepEqual(page.corrections(state), []);
 });
 
 test("a full brick that lacks a chunk is dropped from its locations, so that repair runs", () => {
   const page = new MarkPage();
-  page.add(key(7), [1, 2], 2);
+  page.add({ ...owned(7), holders: [1, 2] }, 2);
   const spacious = stateOf(3);
   const state = {
     ...spacious,
     bricks: { ...spacious.bricks, 2: { ...spacious.bricks[2]!, full: true } },
   };
-  for (const brick of [1, 2, 3]) page.noteAnswer(brick, [key(7)], [brick === 1]);
+  for (const brick of [1, 2, 3]) page.noteAnswer(brick, [owned(7)], [brick === 1]);
   assert.deepEqual([page.corrections(spacious), shown(page.shortfalls(spacious))], [[], ["2: 7"]]);
-  assert.deepEqual(page.corrections(state), [{ key: key(7), holders: [1], surplus: 0 }]);
+  assert.deepEqual(page.corrections(state), [{ ...owned(7), holders: [1], surplus: 0 }]);
   assert.deepEqual(shown(page.shortfalls(state)), []);
 });
 
@@ -248,16 +251,16 @@ test("a fragment is never surplus, and only a full holder that lacks it is repla
   const marked = (hasOnSecond: boolean) => {
     // Two records need the same fragment on different bricks.
     const page = new MarkPage();
-    for (const brick of [1, 2]) page.add(key(1), [brick], 1, [], true);
-    page.noteAnswer(1, [key(1)], [true]);
-    page.noteAnswer(2, [key(1)], [hasOnSecond]);
+    for (const brick of [1, 2]) page.add({ ...owned(1), holders: [brick], isFragment: true }, 1);
+    page.noteAnswer(1, [owned(1)], [true]);
+    page.noteAnswer(2, [owned(1)], [hasOnSecond]);
     return page;
   };
   assert.deepEqual(marked(true).corrections(state), []);
   assert.deepEqual(marked(false).corrections(state), []);
   assert.deepEqual(shown(marked(false).shortfalls(state)), ["2: 1"]);
   const full = { ...state, bricks: { ...state.bricks, 2: { ...state.bricks[2]!, full: true } } };
-  const moved = { key: key(1), holders: [1], surplus: 0, lacking: [2] };
+  const moved = { ...owned(1), holders: [1], surplus: 0, lacking: [2] };
   assert.deepEqual(marked(false).corrections(full), [moved]);
   assert.deepEqual(shown(marked(false).shortfalls(full)), []);
 });

@@ -1,15 +1,15 @@
 import { assert } from "../../assert.ts";
+import { type OwnedKey, ownedName } from "../../chunk/owner.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import { inOtherDomains } from "../../cluster/placement/failure-domain.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
 import { compare } from "../../cluster/placement/redundancy.ts";
 import { holdersMax } from "../../map/table/grain.ts";
+import type { StoredPart } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import { keyName } from "../../store/index/chunk-index.ts";
 
-interface Marked {
-  readonly key: Buffer;
+interface Marked extends OwnedKey {
   readonly holders: Set<BrickNumber>;
   copies: number;
   readonly isFragment: boolean;
@@ -22,8 +22,7 @@ interface Marked {
 }
 
 /** A chunk that is not where the map says, or has more copies than its volume wants. */
-export interface Correction {
-  readonly key: Buffer;
+export interface Correction extends OwnedKey {
   readonly holders: readonly BrickNumber[];
   /** How many surplus copies are dropped from the map's list, for a later sweep to remove. */
   readonly surplus: number;
@@ -44,19 +43,16 @@ export class MarkPage {
     return this.#marked.size;
   }
 
-  add(
-    key: Buffer,
-    holders: readonly BrickNumber[],
-    copies: number,
-    pins: readonly BrickNumber[] = [],
-    isFragment = false,
-  ): void {
-    const name = keyName(key);
+  /** Each owner of a chunk is asked about by itself, because an answer is a claim of that owner. */
+  add(part: StoredPart, copies: number, pins: readonly BrickNumber[] = []): void {
+    const { key, owner, holders, isFragment = false } = part;
+    const name = ownedName(part);
     let marked = this.#marked.get(name);
     if (marked === undefined) {
       const found = { having: [], lacking: [] };
       marked = {
         key,
+        owner,
         holders: new Set(),
         copies,
         isFragment,
@@ -70,32 +66,45 @@ export class MarkPage {
     for (const brick of pins) marked.pins.add(brick);
   }
 
+  /** Leaves out those of the chunks that a holder lacks, and that are no longer needed. */
+  forgetReleased<Chunk extends OwnedKey>(
+    chunks: readonly Chunk[],
+    isReleased: (chunk: Chunk) => boolean,
+  ): void {
+    for (const chunk of chunks) {
+      const name = ownedName(chunk);
+      const isMissed = (this.#marked.get(name)?.lacking.length ?? 0) > 0;
+      if (isMissed && isReleased(chunk)) this.#marked.delete(name);
+    }
+  }
+
   /** The chunk keys to mark on each brick that the map lists. Skips bricks that will not sweep. */
-  byHolder(state: ClusterState): Map<BrickNumber, Buffer[]> {
-    const keysByBrick = new Map<BrickNumber, Buffer[]>();
-    for (const marked of this.#marked.values()) {
-      const { key, holders } = marked;
-      for (const brick of holders) if (isSteady(state, brick)) addKey(keysByBrick, brick, key);
+  byHolder(state: ClusterState): Map<BrickNumber, OwnedKey[]> {
+    const keysByBrick = new Map<BrickNumber, OwnedKey[]>();
+    for (const { key, owner, holders } of this.#marked.values()) {
+      for (const brick of holders)
+        if (isSteady(state, brick)) addKey(keysByBrick, brick, { key, owner });
     }
     return keysByBrick;
   }
 
   /** For chunks with too few confirmed copies: the keys to send to each brick not yet asked. */
-  byOtherBrick(state: ClusterState): Map<BrickNumber, Buffer[]> {
-    const keysByBrick = new Map<BrickNumber, Buffer[]>();
+  byOtherBrick(state: ClusterState): Map<BrickNumber, OwnedKey[]> {
+    const keysByBrick = new Map<BrickNumber, OwnedKey[]>();
     const bricks = Object.values(state.bricks).map(({ number }) => number);
     const steady = bricks.filter((brick) => isSteady(state, brick));
-    for (const { key, holders, copies, having } of this.#marked.values()) {
+    for (const { key, owner, holders, copies, having } of this.#marked.values()) {
       if (having.length >= copies) continue;
-      for (const brick of steady) if (!holders.has(brick)) addKey(keysByBrick, brick, key);
+      for (const brick of steady)
+        if (!holders.has(brick)) addKey(keysByBrick, brick, { key, owner });
     }
     return keysByBrick;
   }
 
   /** Notes which of these keys the brick has. */
-  noteAnswer(brick: BrickNumber, keys: readonly Buffer[], has: readonly boolean[]): void {
+  noteAnswer(brick: BrickNumber, keys: readonly OwnedKey[], has: readonly boolean[]): void {
     for (const [at, key] of keys.entries()) {
-      const { holders, having, lacking } = this.#marked.get(keyName(key))!;
+      const { holders, having, lacking } = this.#marked.get(ownedName(key))!;
       if (having.includes(brick) || lacking.includes(brick)) continue;
       if (has[at]) having.push(brick);
       else if (holders.has(brick)) lacking.push(brick);
@@ -110,13 +119,13 @@ export class MarkPage {
   corrections(state: ClusterState): Correction[] {
     const found: Correction[] = [];
     for (const marked of this.#marked.values()) {
-      const { key, holders, copies, pins, having, lacking, isFragment } = marked;
+      const { key, owner, holders, copies, pins, having, lacking, isFragment } = marked;
       if (isFragment) {
         // A holder heals a fragment unless it is full. None is surplus: records that share a chunk
         // may need the same fragment on different bricks, and would be corrected in every epoch.
         const unable = lacking.filter((brick) => isFull(state, brick));
         if (unable.length === 0 || isAnyBrickDown(state)) continue;
-        found.push({ key, holders: having.slice(0, 1), surplus: 0, lacking: unable });
+        found.push({ key, owner, holders: having.slice(0, 1), surplus: 0, lacking: unable });
         continue;
       }
       if (having.length < copies) {
@@ -124,7 +133,7 @@ export class MarkPage {
         const full = lacking.filter((brick) => isFull(state, brick));
         if (full.length === 0 || having.length === 0 || isAnyBrickDown(state)) continue;
         const named = new Set([...having, ...holders].filter((brick) => !full.includes(brick)));
-        found.push({ key, holders: [...named].slice(0, holdersMax), surplus: 0 });
+        found.push({ key, owner, holders: [...named].slice(0, holdersMax), surplus: 0 });
         continue;
       }
       const staying = having.filter((brick) => brickOf(state, brick)?.status === "up");
@@ -143,11 +152,11 @@ export class MarkPage {
         named.push(...inOtherDomains(state, named, copies, away));
         // Records that share a chunk may together need more bricks than one of them can name.
         if (named.length <= holdersMax)
-          found.push({ key, holders: named, surplus: surplus.length });
+          found.push({ key, owner, holders: named, surplus: surplus.length });
         continue;
       }
       if (lacking.length === 0 && having.every((brick) => holders.has(brick))) continue;
-      found.push({ key, holders: [...having, ...away].slice(0, holdersMax), surplus: 0 });
+      found.push({ key, owner, holders: [...having, ...away].slice(0, holdersMax), surplus: 0 });
     }
     return found;
   }
@@ -191,7 +200,7 @@ export function isAnyBrickDown(state: ClusterState): boolean {
   );
 }
 
-function addKey(keysByBrick: Map<BrickNumber, Buffer[]>, brick: BrickNumber, key: Buffer): void {
+function addKey<Key>(keysByBrick: Map<BrickNumber, Key[]>, brick: BrickNumber, key: Key): void {
   const keys = keysByBrick.get(brick);
   if (keys === undefined) keysByBrick.set(brick, [key]);
   else keys.push(key);

@@ -1,15 +1,15 @@
 import { assert } from "../../assert.ts";
 import { chunkHealMessage, encodeChunkHeal, healKeysMax } from "../../chunk/heal-messages.ts";
 import { type ChunkMarks, chunkMarkMessage, markKeysMax } from "../../chunk/mark-messages.ts";
-import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isDoubted, isSteady, markPassOf, markSourceOf } from "../../cluster/epochs.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
+import { isReleased } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk } from "../../map/table/grain.ts";
-import { copyBytesOf, partsOf, type StoredPart } from "../../map/table/stored-parts.ts";
+import { partsOf, type StoredPart } from "../../map/table/stored-parts.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
@@ -21,7 +21,7 @@ import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { GcOptions } from "./gc-options.ts";
 import { MarkPage } from "./mark-page.ts";
-import { byHolder, type NamedChunk, noteAnswers, tagOf, unsettledOf } from "./named-chunks.ts";
+import { byHolder, type NamedChunk, noteAnswers, unsettledOf } from "./named-chunks.ts";
 import { UnreadRecords } from "./unread-records.ts";
 
 const markTimeoutMs = 2000;
@@ -173,9 +173,7 @@ export class MarkWalk {
     for (const entry of replica.pending.values()) {
       const copies = this.#unread.copiesOf(entry.branch);
       if (copies === null) continue;
-      for (const { key, holders, isFragment } of chunksOf(entry)) {
-        pending.add(key, holders, isFragment ? 1 : copies, [], isFragment);
-      }
+      for (const part of chunksOf(entry)) pending.add(part, part.isFragment ? 1 : copies);
     }
     return pending;
   }
@@ -186,7 +184,7 @@ export class MarkWalk {
     const { platform, share, urgency } = this.#deps;
     const { pending } = walk;
     const isListedAsked = await this.#askFor(marking, pending, "byHolder");
-    if (!isListedAsked || !(await this.#settle(marking, pending))) {
+    if (!isListedAsked || !(await this.#askFor(marking, pending, "byOtherBrick"))) {
       // Some bricks have answered for these chunks already, and must not count twice.
       walk.restart();
       return false;
@@ -225,15 +223,14 @@ export class MarkWalk {
     // The record's last reader was just deleted. The next walk drops the record.
     if (wanted === null) return;
     const { copies, pins } = wanted;
-    const tag = isPresentRecord(entry) ? tagOf(entry.branch, entry.grain) : 0;
     for (const extent of entry.value.extents) {
-      const { key, holders } = extent;
+      const { key, owner, holders } = extent;
       if (extent.dataFragments !== undefined) {
         for (const part of partsOf(extent)) {
-          chunks.push({ ...part, copies: 1, pins: [], tag, having: 0, lacking: 0 });
+          chunks.push({ ...part, copies: 1, pins: [], record: entry, having: 0, lacking: 0 });
         }
       } else if (hasChunk(extent)) {
-        chunks.push({ key, holders, copies, pins, tag, having: 0, lacking: 0 });
+        chunks.push({ key, owner, holders, copies, pins, record: entry, having: 0, lacking: 0 });
       }
     }
   }
@@ -246,22 +243,20 @@ export class MarkWalk {
     entries: readonly TableEntry[],
   ): void {
     const state = this.#deps.state();
-    for (const { key, holders, surplus, lacking } of page.corrections(state)) {
+    for (const { key, owner, holders, surplus, lacking } of page.corrections(state)) {
       const isWrong = (part: StoredPart) =>
-        part.key.equals(key) && (lacking?.includes(part.holders[0]!) ?? true);
+        part.owner === owner &&
+        part.key.equals(key) &&
+        (lacking?.includes(part.holders[0]!) ?? true);
       for (const { branch, generation, grain, value } of entries) {
-        const extent = value.extents.find((candidate) => partsOf(candidate).some(isWrong));
-        if (extent === undefined) continue;
-        const hint = { generation, grain, key: Buffer.from(key), holders };
+        if (!value.extents.flatMap(partsOf).some(isWrong)) continue;
+        const hint = { generation, grain, key: Buffer.from(key), owner, holders };
         const isFit =
           lacking === undefined || fittingHints(replica, state, branch, [hint]).length > 0;
         const hints = [isFit ? hint : { ...hint, holders: [] }];
         if (!proposeHints(replica, { branch, hints }, epoch)) continue;
         this.counters.corrections += 1;
-        if (surplus === 0) continue;
-        this.counters.trims += 1;
-        // The surplus copies are garbage now, like data that was overwritten.
-        replica.effects.counters.releasedBytes += surplus * copyBytesOf(extent);
+        if (surplus > 0) this.counters.trims += 1;
       }
     }
   }
@@ -275,18 +270,19 @@ export class MarkWalk {
     const { source } = walk;
     const isAsked = await inParts(byHolder(state, chunks), async (brick, part) => {
       this.counters.marks += part.length;
-      const keys = part.map(({ key }) => key);
-      const tags = source === "walk" && { tags: part.map(({ tag }) => tag) };
-      const marks = { source, keys, ...tags };
+      const marks = { source, chunks: part };
       return this.#ask(walk, brick, marks, (has) => noteAnswers(brick, part, has));
     });
     const page = unsettledOf(chunks);
-    return isAsked && (await this.#settle(walk, page)) ? page : null;
+    return isAsked && (await this.#settle(walk, page, chunks)) ? page : null;
   }
 
   /** Looks for the copies that the listed bricks lack. False if the walk is obsolete. */
-  async #settle(walk: Marking, page: MarkPage): Promise<boolean> {
+  async #settle(walk: Marking, page: MarkPage, chunks: readonly NamedChunk[]): Promise<boolean> {
     if (page.size === 0) return walk.mayGoOn();
+    if (!walk.mayGoOn()) return false;
+    const isGone = ({ record, owner }: NamedChunk) => isReleased(walk.replica, record, owner);
+    page.forgetReleased(chunks, isGone);
     if (!(await this.#askFor(walk, page, "byOtherBrick"))) return false;
     this.#tellShortfalls(page);
     return walk.mayGoOn();
@@ -297,7 +293,7 @@ export class MarkWalk {
     return inParts(page[which](this.#deps.state()), (brick, keys) => {
       this.counters[which === "byHolder" ? "marks" : "broadcasts"] += keys.length;
       const note = (has: boolean[]) => page.noteAnswer(brick, keys, has);
-      return this.#ask(walk, brick, { source: "other", keys }, note);
+      return this.#ask(walk, brick, { source: "other", chunks: keys }, note);
     });
   }
 
@@ -338,7 +334,7 @@ export class MarkWalk {
     if (brick === self) return store.chunks.protectMany(marks);
     return calls
       .request(brick, chunkMarkMessage, marks, markTimeoutMs)
-      .then((has) => (has?.length === marks.keys.length ? has : null));
+      .then((has) => (has?.length === marks.chunks.length ? has : null));
   }
 }
 
@@ -354,8 +350,4 @@ async function inParts<T>(
     }
   }
   return !(await Promise.all(asked)).includes(false);
-}
-
-function isPresentRecord({ branch }: TableEntry): boolean {
-  return ownBranch(branch) === branch;
 }

@@ -1,24 +1,19 @@
+import { ownedName } from "../../chunk/owner.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
+import type { GrainKey } from "../../map/table/map-table-keys.ts";
 import type { StoredPart } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import { keyName } from "../../store/index/chunk-index.ts";
 import { MarkPage } from "./mark-page.ts";
 
 /** A chunk or a fragment as one map record names it. */
 export interface NamedChunk extends StoredPart {
   readonly copies: number;
   readonly pins: readonly BrickNumber[];
-  /** See `ChunkMarks.tags`. */
-  readonly tag: number;
+  readonly record: GrainKey;
   /** The holders that have answered that they have the chunk, or lack it: one bit for each. */
   having: number;
   lacking: number;
-}
-
-/** Tells the grains that share a chunk apart, all but one pair in 65,535. Never 0. */
-export function tagOf(branch: number, grain: number): number {
-  return 1 + ((Math.imul(Math.imul(branch, 0x85ebca6b) ^ grain, 0x9e3779b1) >>> 0) % 0xffff);
 }
 
 /** The chunks to mark at each brick that the map lists. Skips bricks that will not sweep. */
@@ -54,15 +49,16 @@ export function noteAnswers(
 export function unsettledOf(chunks: readonly NamedChunk[]): MarkPage {
   const isUnsettled = ({ holders, copies, having }: NamedChunk) =>
     holders.length !== copies || having !== (1 << copies) - 1;
-  const names = new Set(chunks.filter(isUnsettled).map(({ key }) => keyName(key)));
+  const names = new Set(chunks.filter(isUnsettled).map(ownedName));
   const page = new MarkPage();
   if (names.size === 0) return page;
-  for (const { key, holders, copies, pins, having, lacking, isFragment } of chunks) {
-    if (!names.has(keyName(key))) continue;
-    page.add(key, holders, copies, pins, isFragment);
+  for (const chunk of chunks) {
+    const { holders, copies, pins, having, lacking } = chunk;
+    if (!names.has(ownedName(chunk))) continue;
+    page.add(chunk, copies, pins);
     for (const [at, brick] of holders.entries()) {
       if ((having | lacking) & (1 << at))
-        page.noteAnswer(brick, [key], [(having & (1 << at)) !== 0]);
+        page.noteAnswer(brick, [chunk], [(having & (1 << at)) !== 0]);
     }
   }
   return page;

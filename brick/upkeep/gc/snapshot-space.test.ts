@@ -4,6 +4,7 @@ import { branch } from "../../../test/testing/map/map-cluster.ts";
 import { begin, writeAll } from "../../../test/testing/map/map-cluster-writes.ts";
 import { cut } from "../../../test/testing/map/map-snapshots.ts";
 import { walkOn } from "../../../test/testing/map/walk-on.ts";
+import { noOwner } from "../../chunk/owner.ts";
 import { pastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
@@ -52,7 +53,7 @@ function stateOf({ snapshots = [], recoveryPoints = [], cloned, isWritten = true
 function grain(generation: number, ...chunks: number[]) {
   const extents = chunks.map((chunk, at) => {
     const place = { firstSector: 8 * at, sectorCount: 8, chunkSector: 0, chunkSectors: 8 };
-    return { ...place, key: Buffer.alloc(32, chunk), holders: [1] };
+    return { ...place, key: Buffer.alloc(32, chunk), owner: noOwner, holders: [1] };
   });
   return { op: 1, generation, extents };
 }

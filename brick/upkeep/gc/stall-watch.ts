@@ -17,7 +17,7 @@ export interface StallView {
   readonly headroomBytes: number;
   /** The size of one of the four equal steps of the brick's space reserve. */
   readonly stepBytes: number;
-  /** Bytes that sweeps have freed since this brick started. */
+  /** Bytes that sweeps and releases have freed since this brick started. */
   readonly sweptBytes: number;
   /** How long a round of garbage collection takes. */
   readonly roundMs: number;

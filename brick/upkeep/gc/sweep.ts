@@ -1,14 +1,13 @@
 import { assert } from "../../assert.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isCheckDue, sweepBefore } from "../../cluster/epochs.ts";
-import { chunksOf } from "../../map/messages/entry.ts";
+import { pendingChunkNames } from "../../map/replica/pending-changes.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Worker } from "../../platform/workers.ts";
 import { type BrickNumber, MiB } from "../../sizes.ts";
-import { keyName } from "../../store/index/chunk-index.ts";
 import type { Store } from "../../store/store.ts";
 import type { PassPace } from "../../store/upkeep/marks.ts";
 import type { GcOptions } from "./gc-options.ts";
@@ -108,7 +107,8 @@ export class Sweeper {
       return sweepBefore(this.#deps.state(), self, store.superblock.boot) !== null;
     });
     const isDone = await store.marks.sweep({ epoch: marked, before }, pace, (name) => {
-      pinned ??= this.#pinned();
+      // A restart or a recovery needs these bytes, even if later views have dropped the entries.
+      pinned ??= pendingChunkNames(this.#deps.replicas());
       return pinned.has(name);
     });
     if (!isDone || this.#deps.isClosed()) return false;
@@ -131,20 +131,6 @@ export class Sweeper {
         begunMs = platform.clock.nowMs();
       },
     };
-  }
-
-  /**
-   * The chunks that uncommitted map log entries on this brick reference. The sweep must keep them:
-   * a restart or recovery needs their bytes, even if later views have dropped the entries.
-   */
-  #pinned(): Set<string> {
-    const names = new Set<string>();
-    for (const { pending } of this.#deps.replicas()) {
-      for (const entry of pending.values()) {
-        for (const { key } of chunksOf(entry)) names.add(keyName(key));
-      }
-    }
-    return names;
   }
 
   /** One step of cleaning segments. Returns how long to wait after it. */

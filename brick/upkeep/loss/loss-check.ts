@@ -5,6 +5,7 @@ import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { lossChecksOf, shardLosses } from "../../cluster/losses.ts";
 import type { FoundLoss } from "../../cluster/records/loss-records.ts";
 import type { MapService } from "../../map/map-service.ts";
+import { isReleased } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import { hasChunk, isMarkedLost } from "../../map/table/grain.ts";
@@ -189,7 +190,7 @@ export class LossCheck {
     return walk.found;
   }
 
-  async #visit({ entries, walk }: Page<LossCheckWalk>): Promise<boolean> {
+  async #visit({ replica, entries, walk, mayGoOn }: Page<LossCheckWalk>): Promise<boolean> {
     const { platform, calls } = this.#deps;
     const state = this.#deps.state();
     const found = walk.found!;
@@ -197,12 +198,15 @@ export class LossCheck {
     for (const { branch, grain, value } of entries) {
       if (this.#branches.copiesOf(state, branch) === null) continue;
       const at = { branch: ownBranch(branch), grain, changedIn: value.generation };
-      for (const { key, holders, dataFragments } of value.extents.filter(hasChunk)) {
-        chunks.push({ key: Buffer.from(key), holders, dataFragments, at });
+      for (const { key, owner, holders, dataFragments } of value.extents.filter(hasChunk)) {
+        chunks.push({ key: Buffer.from(key), owner, holders, dataFragments, at });
       }
     }
     const { missing, isCertain } = await findMissing(calls, state, chunks);
-    if (isCertain) for (const { at, ...chunk } of missing) noteLost(found, chunk, at);
+    if (!mayGoOn()) return false;
+    const lost = missing.filter(({ at, owner }) => !isReleased(replica, at, owner));
+    if (lost.length === 0) return true;
+    if (isCertain) for (const { at, ...chunk } of lost) noteLost(found, chunk, at);
     else found.resumeAtMs = platform.clock.nowMs() + recheckMs;
     return isCertain;
   }

@@ -134,7 +134,7 @@ export class PinnedCopies {
     if (pins.length === 0) return [];
     const fetches: Fetch[] = [];
     for (const extents of extentsByChunk(entry.value.extents)) {
-      const { key, dataFragments } = extents[0]!;
+      const { key, owner, dataFragments } = extents[0]!;
       const bytes = copyBytesOf(extents[0]!);
       const isAt = (brick: BrickNumber) =>
         !dataFragments && extents.every(({ holders }) => holders.includes(brick));
@@ -157,7 +157,7 @@ export class PinnedCopies {
       const kept = holders
         .filter((brick) => !targets.includes(brick))
         .slice(0, holdersMax - targets.length);
-      const to = { key, chunkBytes: bytes, targets, sources, kept, full: true };
+      const to = { key, owner, chunkBytes: bytes, targets, sources, kept, full: true };
       fetches.push({ entry, to, volumes: due.map(({ uuid }) => uuid) });
     }
     return fetches;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noOwner } from "../../chunk/owner.ts";
 import type { BrickRecord, ClusterState } from "../../cluster/cluster-state.ts";
 import { domainCount } from "../../cluster/placement/failure-domain.ts";
 import { lastingPlacement } from "../../cluster/placement/placement.ts";
@@ -22,7 +23,15 @@ const prng = new Prng(1);
 const keys = Array.from({ length: 400 }, () => prng.fill(Buffer.alloc(32)));
 
 function extentOf(key: Buffer, holders: readonly BrickNumber[]): Extent {
-  return { firstSector: 0, sectorCount: 8, chunkSector: 0, chunkSectors: 8, key, holders };
+  return {
+    firstSector: 0,
+    sectorCount: 8,
+    chunkSector: 0,
+    chunkSectors: 8,
+    key,
+    owner: noOwner,
+    holders,
+  };
 }
 
 function move(state: ClusterState, key: Buffer, holders: readonly BrickNumber[], copies = 2) {

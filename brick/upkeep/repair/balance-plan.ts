@@ -64,7 +64,7 @@ export function planMove(
   wanted: Redundancy,
   extent: Extent,
 ): Relocation | null {
-  const { key, holders } = extent;
+  const { key, owner, holders } = extent;
   const { copies, pins } = wanted;
   if (holders.length < copies || !areAllUp(state, extent)) return null;
   const order = lastingPlacement(state, copies).orderNear(key, holders);
@@ -82,7 +82,7 @@ export function planMove(
       );
       if (isCloser) continue;
       const chunkBytes = copyBytesOf(extent);
-      return { key, chunkBytes, targets: [target], sources: holders, kept, full: true };
+      return { key, owner, chunkBytes, targets: [target], sources: holders, kept, full: true };
     }
   }
   return null;

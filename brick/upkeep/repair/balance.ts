@@ -41,11 +41,9 @@ export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced
     visit: (page) =>
       deps.mover.move(page, movesIn(deps, page.entries), {
         urgency: "balance",
-        moved: ({ to }, { bytes, done }) => {
+        moved: (_move, { bytes, done }) => {
           deps.moved(bytes);
           if (!done) page.walk.repeatBy(deps.platform.clock.nowMs() + retryMs);
-          // The old copy is garbage now, like data that was overwritten.
-          else page.replica.effects.counters.releasedBytes += to.chunkBytes;
         },
       }),
   });

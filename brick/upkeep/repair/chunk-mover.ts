@@ -2,6 +2,7 @@ import { assert } from "../../assert.ts";
 import { chunkMarkMessage } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { hintsMax } from "../../map/messages/entry-tail.ts";
+import { isReleased } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -118,10 +119,11 @@ export class ChunkMover {
     );
     const done = await this.#record(replica, found, gcEpoch);
     for (const move of tried) {
+      if (!done.has(move) && isReleased(replica, move.entry, move.to.owner)) done.add(move);
       const bytes = targetsWith(move, "copied").length * move.to.chunkBytes;
       work.moved(move, { bytes, done: done.has(move) });
     }
-    const [failed] = moves.flatMap((move) => targetsWith(move, "failed"));
+    const [failed] = moves.flatMap((move) => (done.has(move) ? [] : targetsWith(move, "failed")));
     if (failed !== undefined) noteError(`a chunk could not be copied to brick ${failed}`);
     return !moves.some(isPutOff);
   }
@@ -144,7 +146,8 @@ export class ChunkMover {
         const sources = move.to.sources.filter((brick) => atSources.get(move)?.get(brick));
         const named = [...new Set([...holders, ...sources])].slice(0, holdersMax);
         const { grain, generation } = move.entry;
-        return { grain, generation, key: Buffer.from(move.to.key), holders: named };
+        const { key, owner } = move.to;
+        return { grain, generation, key: Buffer.from(key), owner, holders: named };
       });
       const hints = fittingHints(replica, this.#deps.state(), branch, planned);
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -168,7 +171,7 @@ export class ChunkMover {
     gcEpoch: number,
   ): Promise<(boolean | null)[]> {
     if (!isReachable(brickOf(this.#deps.state(), brick))) return moves.map(() => true);
-    const marks = { gcEpoch, source: "other", keys: moves.map(({ to }) => to.key) } as const;
+    const marks = { gcEpoch, source: "other", chunks: moves.map(({ to }) => to) } as const;
     const has = await this.#deps.calls.request(brick, chunkMarkMessage, marks);
     return moves.map((_, at) => has?.[at] ?? null);
   }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noOwner } from "../../chunk/owner.ts";
 import {
   type CopyRequest,
   chunkCopyMessage,
@@ -10,8 +11,8 @@ import {
 
 const request: CopyRequest = {
   chunks: [
-    { key: Buffer.alloc(32, 0xaa), chunkBytes: 65_536, sources: [3, 258] },
-    { key: Buffer.alloc(32, 0xbb), chunkBytes: 512, sources: [] },
+    { key: Buffer.alloc(32, 0xaa), owner: 0x0a0b, chunkBytes: 65_536, sources: [3, 258] },
+    { key: Buffer.alloc(32, 0xbb), owner: noOwner, chunkBytes: 512, sources: [] },
   ],
   gcEpoch: 7,
   urgency: "raise",
@@ -20,7 +21,7 @@ const request: CopyRequest = {
 const body = Buffer.concat(encodeChunkCopy(request));
 
 test("a request for copies has the documented bytes, and reads back", () => {
-  const golden = `0101010200000007${"aa".repeat(32)}800200030102${"bb".repeat(32)}0100`;
+  const golden = `0101010200000007${"aa".repeat(32)}0000000000000a0b800200030102${"bb".repeat(32)}00000000000000000100`;
   assert.equal(body.toString("hex"), golden);
   assert.deepEqual(decodeChunkCopy(body), request);
 });
@@ -36,7 +37,7 @@ test("a request that is cut short, too long or has an unknown value is malformed
     [1, 3],
     [3, 0],
     [3, 1],
-    [40, 129],
+    [48, 129],
   ] as const) {
     assert.equal(decodeChunkCopy(Buffer.from(body).fill(value, at, at + 1)), null, `byte ${at}`);
   }

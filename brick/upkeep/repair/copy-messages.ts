@@ -1,5 +1,6 @@
 import { assert } from "../../assert.ts";
 import { chunkBytesMax, chunkKeyBytes } from "../../chunk/key.ts";
+import { type OwnedKey, ownedKeyBytes, readOwner, writeOwnedKey } from "../../chunk/owner.ts";
 import { holdersMax } from "../../map/table/grain.ts";
 import { message } from "../../rpc/message.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
@@ -7,7 +8,8 @@ import { type BrickNumber, sectorBytes } from "../../sizes.ts";
 /**
  * Asks a brick to fetch chunks and keep them. Version 1, big-endian, sizes in bytes: version[1],
  * urgency[1], hosts are busy[1], chunk count[1], GC epoch[4]. Then for each chunk: key[32],
- * sectors[1], source count[1], source bricks[2 each]. The reply has one `CopyOutcome` byte each.
+ * owner[8], sectors[1], source count[1], source bricks[2 each]. The reply has one `CopyOutcome`
+ * byte each.
  */
 export interface CopyRequest {
   readonly chunks: readonly WantedChunk[];
@@ -17,8 +19,7 @@ export interface CopyRequest {
   readonly areHostsBusy: boolean;
 }
 
-export interface WantedChunk {
-  readonly key: Buffer;
+export interface WantedChunk extends OwnedKey {
   readonly chunkBytes: number;
   /** The bricks to fetch it from, the best first. For a fragment, also those with the others. */
   readonly sources: readonly BrickNumber[];
@@ -35,7 +36,7 @@ export type CopyOutcome = (typeof copyOutcomes)[number];
 export const copyChunksMax = 128;
 const version = 1;
 const headerBytes = 8;
-const chunkHeaderBytes = chunkKeyBytes + 2;
+const chunkHeaderBytes = ownedKeyBytes + 2;
 
 export function encodeChunkCopy({ chunks, gcEpoch, urgency, areHostsBusy }: CopyRequest): Buffer[] {
   assert(chunks.length >= 1 && chunks.length <= copyChunksMax);
@@ -46,9 +47,9 @@ export function encodeChunkCopy({ chunks, gcEpoch, urgency, areHostsBusy }: Copy
   const body = Buffer.alloc(headerBytes + chunksBytes);
   body.set([version, copyUrgencies.indexOf(urgency), Number(areHostsBusy), chunks.length]);
   let at = body.writeUInt32BE(gcEpoch, 4);
-  for (const { key, chunkBytes, sources } of chunks) {
+  for (const { key, owner, chunkBytes, sources } of chunks) {
     assert(sources.length <= holdersMax);
-    at += key.copy(body, at);
+    at = writeOwnedKey(body, { key, owner }, at);
     at = body.writeUInt8(sources.length, body.writeUInt8(Math.ceil(chunkBytes / sectorBytes), at));
     for (const source of sources) at = body.writeUInt16BE(source, at);
   }
@@ -65,14 +66,15 @@ export function decodeChunkCopy(body: Buffer): CopyRequest | null {
   let at = headerBytes;
   while (chunks.length < count && at + chunkHeaderBytes <= body.length) {
     const key = Buffer.from(body.subarray(at, at + chunkKeyBytes));
-    const chunkBytes = body[at + chunkKeyBytes]! * sectorBytes;
+    const owner = readOwner(body, at + chunkKeyBytes);
+    const chunkBytes = body[at + ownedKeyBytes]! * sectorBytes;
     const first = at + chunkHeaderBytes;
     at = first + 2 * body[first - 1]!;
-    if (at > body.length || chunkBytes > chunkBytesMax) return null;
+    if (at > body.length || chunkBytes > chunkBytesMax || owner === null) return null;
     const sources = Array.from({ length: (at - first) / 2 }, (_, nth) =>
       body.readUInt16BE(first + 2 * nth),
     );
-    chunks.push({ key, chunkBytes, sources });
+    chunks.push({ key, owner, chunkBytes, sources });
   }
   if (chunks.length !== count || at !== body.length) return null;
   return { chunks, gcEpoch: body.readUInt32BE(4), urgency, areHostsBusy: body[2] === 1 };

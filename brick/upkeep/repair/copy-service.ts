@@ -77,8 +77,7 @@ export class CopyService {
 
   async #accept(request: CopyRequest, reply: (outcomes: CopyOutcome[]) => void): Promise<void> {
     const { store, platform } = this.#deps;
-    const keys = request.chunks.map(({ key }) => key);
-    const has = await store.chunks.protectMany({ gcEpoch: request.gcEpoch, source: "other", keys });
+    const has = await store.chunks.protectMany({ ...request, source: "other" });
     if (request.areHostsBusy) this.#deps.share.noteBusy();
     const hasRoom = this.#pending.size < requestsMax;
     const outcomes = has.map(
@@ -185,7 +184,7 @@ export class CopyService {
   }
 
   /** Stores the chunk. If the first source has not sent it, the others are asked. */
-  async #keep({ key, sources }: WantedChunk, first: Buffer | string): Promise<CopyOutcome> {
+  async #keep({ key, owner, sources }: WantedChunk, first: Buffer | string): Promise<CopyOutcome> {
     const { calls, store } = this.#deps;
     let bytes = first;
     if (typeof bytes === "string") bytes = (await fetchFragment(calls, key, sources)) ?? bytes;
@@ -201,7 +200,7 @@ export class CopyService {
         data,
         origin,
         (put) => resolve(!put.ok ? "failed" : put.deduplicated ? "present" : "copied"),
-        { isBackground: true },
+        { owner, isBackground: true },
       );
     });
   }

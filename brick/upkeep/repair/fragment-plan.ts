@@ -1,4 +1,5 @@
 import { fragmentName } from "../../chunk/fragment.ts";
+import { noOwner } from "../../chunk/owner.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { domainsOf } from "../../cluster/placement/failure-domain.ts";
@@ -101,6 +102,7 @@ function relocationOf(
   const sources = [...new Set([holders[index] ?? 0, ...holders])];
   return {
     key: fragmentName(key, dataFragments!, index),
+    owner: noOwner,
     chunkBytes: partBytesOf(extent, index),
     sources: sources.filter((brick) => isReachable(brickOf(state, brick))),
     ...{ targets: [target], kept: [], full: true },

@@ -5,6 +5,7 @@ import { newBrick } from "../../../control/state/bricks/brick-commands.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { withLayout } from "../../../control/state/testing/machine-layout.ts";
 import { uuid } from "../../../control/state/testing/test-cluster.ts";
+import { noOwner } from "../../chunk/owner.ts";
 import type { BrickRecord, BrickStatus, ClusterState } from "../../cluster/cluster-state.ts";
 import { type Extent, zeroKey } from "../../map/table/grain.ts";
 import { Prng } from "../../platform/prng.ts";
@@ -38,7 +39,15 @@ function stateOf(...bricks: (BrickStatus | Facts)[]): ClusterState {
 
 function extentAt(holders: readonly BrickNumber[], seed = 1): Extent {
   const key = new Prng(seed).fill(Buffer.alloc(32));
-  return { firstSector: 0, sectorCount: 8, chunkSector: 0, chunkSectors: 8, key, holders };
+  return {
+    firstSector: 0,
+    sectorCount: 8,
+    chunkSector: 0,
+    chunkSectors: 8,
+    key,
+    owner: noOwner,
+    holders,
+  };
 }
 
 function plan(state: ClusterState, holders: readonly BrickNumber[], copies = 2, seed = 1) {
@@ -67,6 +76,7 @@ test("copies on a brick that failed, was removed or is unknown are lost", () => 
     const task = plan(stateOf("up", status, "up"), [1, 2]);
     assert.deepEqual(task, {
       key: extentAt([]).key,
+      owner: noOwner,
       grain: 7,
       chunkBytes: 4096,
       living: 1,

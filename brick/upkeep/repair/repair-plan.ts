@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { type OwnedKey, ownedName } from "../../chunk/owner.ts";
 import {
   brickOf,
   type ClusterState,
@@ -13,8 +14,7 @@ import { copyBytesOf, formKeyOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
 /** A chunk with too few copies, or a fragment without a proper holder, and how to repair it. */
-export interface RepairTask {
-  readonly key: Buffer;
+export interface RepairTask extends OwnedKey {
   readonly grain: number;
   readonly chunkBytes: number;
   /** The number of readable copies. The fewer there are, the more urgent the repair. */
@@ -85,12 +85,12 @@ export function planRepairs(
   });
 }
 
-/** Groups a grain's extents by the chunk that they reference, and its form. */
+/** Groups a grain's extents by the chunk that they reference, its form and its owner. */
 export function extentsByChunk(extents: readonly Extent[]): Iterable<readonly Extent[]> {
   const byKey = new Map<string, Extent[]>();
   for (const extent of extents) {
     if (!hasStoredChunk(extent)) continue;
-    const name = formKeyOf(extent).toString("latin1");
+    const name = ownedName({ key: formKeyOf(extent), owner: extent.owner });
     const same = byKey.get(name);
     if (same === undefined) byKey.set(name, [extent]);
     else same.push(extent);
@@ -106,10 +106,10 @@ function planChunk(
   extent: Extent,
   mayTake: (target: BrickNumber) => boolean,
 ): RepairTask | "stuck" {
-  const { key, holders } = extent;
+  const { key, owner, holders } = extent;
   const staying = holders.filter((brick) => stays(state, brick));
   const sources = holders.filter((brick) => isReachable(brickOf(state, brick)));
-  const chunk = { key, grain, chunkBytes: copyBytesOf(extent), living: sources.length };
+  const chunk = { key, owner, grain, chunkBytes: copyBytesOf(extent), living: sources.length };
   const task = { ...chunk, sources, kept: staying, targets: [], full: true, lost: false, from: 0 };
   if (!isShort(state, { copies }, holders)) return task;
   const open = repairPlacement(state, copies, pins[0] ?? null).orderNear(key, holders);

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noOwner } from "../../chunk/owner.ts";
 import type { RepairTask } from "./repair-plan.ts";
 import { RepairWalk, retryMs, stuckRetryMs } from "./repair-walk.ts";
 
 function taskWith(living: number, targets = 1, from = 9): RepairTask {
   return {
+    owner: noOwner,
     key: Buffer.alloc(32),
     grain: 0,
     chunkBytes: 4096,

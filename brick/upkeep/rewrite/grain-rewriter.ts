@@ -1,4 +1,5 @@
 import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
+import { newOwner, noOwner } from "../../chunk/owner.ts";
 import { Branches, type ColdForm } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { replacingOrder } from "../../cluster/placement/placement.ts";
@@ -15,7 +16,6 @@ import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { plainKeyOf } from "../../map/table/grain.ts";
-import { formKeyOf, storedBytesOf } from "../../map/table/stored-parts.ts";
 import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import { pauseFor } from "../../platform/pause.ts";
@@ -157,9 +157,6 @@ export class GrainRewriter {
     }
     counters.grains += 1;
     for (const { sectorCount } of stored) counters.bytes += sectorCount * sectorBytes;
-    for (const source of sources.values()) {
-      this.#deps.map.counters.releasedBytes += releasedBytesOf(source, stored);
-    }
     this.#tellGateway(task.at);
     return "named";
   }
@@ -216,6 +213,9 @@ export class GrainRewriter {
     const handles = chunks.flatMap((chunk, at) => {
       const { content, ...form } = storedFormOf(task, chunk, contents[at]!);
       const key = chunkKey(content);
+      const owner = form.dataFragments
+        ? noOwner
+        : newOwner(this.#deps.platform.prng, this.#deps.state());
       // A chunk that EXTENDED COPY has referred to may begin before its grain.
       const origin = { branch, grain, firstSector: Math.max(0, chunk.firstSector), sequence: 0 };
       const { source } = chunk.parts[0]!;
@@ -225,7 +225,7 @@ export class GrainRewriter {
       const bytes = { data: [content], lengthBytes: content.length, memory };
       const noteHolders = (holders: readonly BrickNumber[] | null) => {
         if (holders === null || pins.some((pin) => !holders.includes(pin))) resolve(false);
-        else stored[at] = { ...chunk, key, holders, ...form };
+        else stored[at] = { ...chunk, key, owner, holders, ...form };
         leftCount -= 1;
         if (leftCount === 0) resolve(true);
       };
@@ -237,7 +237,11 @@ export class GrainRewriter {
         return [];
       }
       const done = (outcome: StoreOutcome) => noteHolders(outcome.ok ? outcome.holders : null);
-      return this.#writer.store({ key, origin, ...bytes, purpose, preferred }, () => wanted, done);
+      return this.#writer.store(
+        { key, owner, origin, ...bytes, purpose, preferred },
+        () => wanted,
+        done,
+      );
     });
     const areStored = await promise;
     timer.cancel();
@@ -279,16 +283,4 @@ export class GrainRewriter {
     const body = encodeMapForget({ branch, grain });
     this.#deps.calls.tell(attachment.brick, mapForgetMessage, body);
   }
-}
-
-/**
- * What becomes garbage of an old chunk, like data that were overwritten. A chunk that did not
- * shrink keeps its copies, and one that only lost parity keeps its other fragments.
- */
-function releasedBytesOf(source: Source, stored: readonly StoredChunk[]): number {
-  const kept = stored.find((chunk) => formKeyOf(chunk).equals(formKeyOf(source)))?.holders ?? [];
-  const isKept = (brick: BrickNumber, at: number) =>
-    source.dataFragments === undefined ? kept.includes(brick) : kept[at] === brick;
-  const holders = source.holders.map((brick, at) => (isKept(brick, at) ? 0 : brick));
-  return storedBytesOf({ ...chunkOf(source), holders });
 }

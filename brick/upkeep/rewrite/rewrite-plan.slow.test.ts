@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noOwner } from "../../chunk/owner.ts";
 import { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { dataKeyBytes, Xts } from "../../crypt/xts.ts";
 import { type Extent, layOver } from "../../map/table/grain.ts";
@@ -26,7 +27,7 @@ function extent(
 ): Extent {
   const key = Buffer.alloc(32, chunk);
   const whole = { chunkSector: 0, chunkSectors: sectorCount, holders: [1, 2] };
-  return { firstSector, sectorCount, key, ...whole, ...rest };
+  return { firstSector, sectorCount, key, owner: noOwner, ...whole, ...rest };
 }
 
 const row = (count: number, sectors = 8) =>
@@ -69,7 +70,7 @@ test("a grain in few chunks is still defragmented if those chunks are mostly unu
 test("defragmenting keeps holes unmapped, and skips a grain with too many holes", () => {
   const holed = [...row(4), extent(40, 8, 9), extent(48, 8, 10)];
   const [chunk] = pack(holed)!;
-  const stored = { ...chunk!, key: Buffer.alloc(32, 99), holders: [3] };
+  const stored = { ...chunk!, key: Buffer.alloc(32, 99), owner: noOwner, holders: [3] };
   assert.deepEqual(runsOf([stored]), ["0+56"]);
   assert.deepEqual(runsOf(repointed(holed, [stored])!), ["0+32", "40+16"]);
   assert.equal(pack([...row(4), extent(64, 8, 9)]), null);
@@ -132,7 +133,7 @@ class Grain {
     const stored = planned.map((chunk) => {
       const key = Buffer.alloc(32, this.chunks.length);
       this.chunks.push(Buffer.from(contentOf(chunk, (old) => this.chunks[old[0]!]!)!));
-      return { ...chunk, key, holders: [1] };
+      return { ...chunk, key, owner: noOwner, holders: [1] };
     });
     this.records = this.records.map((extents) => repointed(extents, stored) ?? extents);
   }

@@ -51,13 +51,13 @@ export type StoredChunk = NewChunk & HeldChunk;
 export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, Source> {
   const sources = new Map<string, Source>();
   for (const extent of records.flat().filter(hasStoredChunk)) {
-    const { key, holders, keyDomain, chunkSector, chunkSectors: sectorCount } = extent;
+    const { key, owner, holders, keyDomain, chunkSector, chunkSectors: sectorCount } = extent;
     const firstSector = extent.firstSector - chunkSector;
     const name = sourceName(plainKeyOf(extent), firstSector);
     let source = sources.get(name);
     if (source === undefined) {
       const isRead = new Uint8Array(sectorCount);
-      const place = { firstSector, sectorCount, key, holders, keyDomain, isRead };
+      const place = { firstSector, sectorCount, key, owner, holders, keyDomain, isRead };
       source = withForm(place, extent);
       sources.set(name, source);
     }
@@ -208,14 +208,14 @@ export function repointed(
 ): readonly Extent[] | null {
   const moved: Extent[] = [];
   for (const chunk of chunks) {
-    const { key, holders, sectorCount: chunkSectors } = chunk;
+    const { key, owner, holders, sectorCount: chunkSectors } = chunk;
     for (const part of chunk.parts) {
       for (const extent of extents) {
         const firstSector = Math.max(part.firstSector, extent.firstSector);
         const sectorCount = Math.min(endOf(part), endOf(extent)) - firstSector;
         if (sectorCount <= 0 || !isFrom(extent, part.source)) continue;
         const chunkSector = firstSector - chunk.firstSector;
-        const place = { firstSector, sectorCount, chunkSector, chunkSectors, key, holders };
+        const place = { firstSector, sectorCount, chunkSector, chunkSectors, key, owner, holders };
         addJoined(moved, withForm(withKeyDomain(place, chunk.keyDomain), chunk));
       }
     }
@@ -232,7 +232,10 @@ function inNewForm(extent: Extent, chunks: readonly StoredChunk[]): Extent {
   const chunk = chunks.findLast(({ key }) => key.equals(extent.key));
   const { dataFragments, ...rest } = extent;
   if (chunk === undefined || (dataFragments ?? chunk.dataFragments) === undefined) return extent;
-  return withForm({ ...rest, holders: chunk.holders }, { dataFragments: chunk.dataFragments });
+  return withForm(
+    { ...rest, owner: chunk.owner, holders: chunk.holders },
+    { dataFragments: chunk.dataFragments },
+  );
 }
 
 function isFrom(extent: Extent, source: Source): boolean {

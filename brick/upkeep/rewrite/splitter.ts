@@ -16,7 +16,6 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import { partsOf } from "../../map/table/stored-parts.ts";
 import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
-import { mayBeShared } from "../../store/upkeep/protection.ts";
 import {
   type MapWalk,
   type Page,
@@ -146,7 +145,6 @@ export class Splitter {
     const isDone = await runTasks(page, tasks, this.#inFlightMax(), async (split) => {
       if (!(await this.#rewriter.rewrite(split.task))) return walk.noteFailure();
       walk.noteFreed(split.freedBytes);
-      this.#deps.map.counters.releasedBytes += split.coveredBytes;
     });
     // The page's hidden bytes have been counted, and must not count twice.
     if (!isDone) walk.restart();
@@ -222,8 +220,7 @@ export class Splitter {
     const knows = (brick: BrickNumber) =>
       isSteady(state, brick) && sweepBefore(state, brick, brickOf(state, brick)!.boot) !== null;
     const sharing: Sharing = new Map();
-    for (const split of splits)
-      if (!mayBeShared(split.source.sectorCount)) sharing.set(split, false);
+    for (const split of splits) if (split.source.sectorCount <= 8) sharing.set(split, false);
     const others = splits.filter((split) => !sharing.has(split));
     const asked: Promise<void>[] = [];
     for (const [brick, all] of Map.groupBy(others, ({ source }) => source.holders.find(knows))) {

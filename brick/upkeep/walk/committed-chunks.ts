@@ -31,7 +31,9 @@ export function committedChunks(
     const value = recordOfHint(replica, branch, hint);
     if (value === undefined) return [];
     const chunks = value.extents.filter(
-      (extent) => extent.key.equals(hint.key) || fragmentIndexOf(extent, hint.key) !== null,
+      (extent) =>
+        (extent.owner === hint.owner && extent.key.equals(hint.key)) ||
+        fragmentIndexOf(extent, hint.key) !== null,
     );
     return { branch, generation: hint.generation, value, chunks };
   });

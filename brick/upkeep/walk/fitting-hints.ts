@@ -50,7 +50,7 @@ export function fittingHints(
 export function recordOfHint(
   { table, shard, metadata }: Replica,
   branch: number,
-  { grain, generation }: Hint,
+  { grain, generation }: Pick<Hint, "grain" | "generation">,
 ): Grain | undefined {
   return table.get("base", shard, metadata.incarnation, { branch, grain, generation });
 }

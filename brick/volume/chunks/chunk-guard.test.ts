@@ -44,7 +44,7 @@ function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
   platform.network.setPeers(new Map([1, 2].map((brick) => [brick, `sim:${brick}`])));
   const state = () => stateOf(...scene.reachable);
   const context = { platform, calls, state, options: { chunkTimeoutMs: 500 } };
-  guardChunk(context as unknown as ChunkContext, key, [1, 2], (guarded) => {
+  guardChunk(context as unknown as ChunkContext, { key, owner: 7, holders: [1, 2] }, (guarded) => {
     scene.holders = guarded.holders;
   });
   return scene;

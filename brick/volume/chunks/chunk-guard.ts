@@ -1,7 +1,9 @@
 import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { chunkMarkMessage, encodeChunkMark } from "../../chunk/mark-messages.ts";
+import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { isReachable } from "../../cluster/cluster-state.ts";
 import { holdersMax } from "../../map/table/grain.ts";
+import type { HeldChunk } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 
@@ -9,7 +11,7 @@ import type { ChunkContext } from "./chunk-context.ts";
 const retryMs = 100;
 
 export interface Guarded {
-  /** Bricks that confirmed their copy, plus unreachable ones, which cannot be running GC. */
+  /** Bricks that confirmed their copy, and those that are down if they `needNoClaim`. */
   readonly holders: readonly BrickNumber[];
   /** The GC epoch from which the chunk is protected. It began before any brick was asked. */
   readonly gcEpoch: number;
@@ -17,20 +19,19 @@ export interface Guarded {
 
 /**
  * Protects an existing chunk from garbage collection before a new map record refers to it. It works
- * like a put without the data.
+ * like a put without the data, and makes the chunk shared.
  *
  * The chunk may have been deleted since it was looked up. If no brick has it, `missed` is called.
  * The guard stops if that returns true, and otherwise retries until the caller abandons it.
  */
 export function guardChunk(
   context: ChunkContext,
-  key: Buffer,
-  holders: readonly BrickNumber[],
+  { key, owner, holders }: HeldChunk,
   done: (guarded: Guarded) => void,
   missed: () => boolean = () => false,
 ): { abandon(): void } {
   const { gcEpoch } = context.state();
-  const body = encodeChunkMark({ gcEpoch, source: "copy", keys: [key] });
+  const body = encodeChunkMark({ gcEpoch, source: "other", chunks: [{ key, owner: noOwner }] });
   const answers = new Map<BrickNumber, boolean>();
   /** Bricks with a request in flight or a retry pending. */
   const inFlight = new Set<BrickNumber>();
@@ -66,7 +67,8 @@ export function guardChunk(
       return;
     }
     ended = true;
-    done({ holders: [...having, ...away].slice(0, holdersMax), gcEpoch });
+    const listed = needNoClaim({ owner }) ? [...having, ...away] : having;
+    done({ holders: listed.slice(0, holdersMax), gcEpoch });
   };
   const ask = (brick: BrickNumber) => {
     if (ended || inFlight.has(brick)) return;
@@ -108,4 +110,12 @@ export function guardChunk(
       ended = true;
     },
   };
+}
+
+/**
+ * Whether a copy may list the source's holders that are down. They do not sweep, but they would
+ * obey a release of the source's owner.
+ */
+export function needNoClaim({ owner }: { readonly owner: Owner }): boolean {
+  return owner === noOwner;
 }

@@ -8,6 +8,7 @@ import {
 } from "../../chunk/chunk-messages.ts";
 import { expandChunk } from "../../chunk/compression.ts";
 import { isIntact } from "../../chunk/fragment.ts";
+import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
 import { isMarkedLost } from "../../map/table/grain.ts";
@@ -33,6 +34,9 @@ type Done = (outcome: FetchOutcome) => void;
 interface Search extends Keyed<Search> {
   readonly key: Buffer;
   readonly holders: readonly BrickNumber[];
+  owner: Owner;
+  /** True while every answer can be explained by a release. */
+  isBrief: boolean;
   /** If set, only `holders` are asked, and this is called in place of a hedge. */
   slow: (() => void) | null;
   /** The length to which a compressed chunk expands; 0 for any other. */
@@ -81,22 +85,40 @@ export class ChunkReader {
     return this.#searches.size;
   }
 
-  /** Starts or joins a search for the chunk's plain bytes. Requests are batched until `flush`. */
-  fetch(chunk: SizedChunk, done: Done): void {
+  /**
+   * Starts or joins a search for the chunk's plain bytes. Requests are batched until `flush`. With
+   * `mayBeReleased`, the search ends once all holders lack the chunk: the map knows more than the
+   * other bricks then.
+   */
+  fetch(chunk: SizedChunk, done: Done, mayBeReleased = false): void {
+    const isBrief = mayBeReleased && chunk.owner !== noOwner;
+    const running = this.#searches.get(searchName(chunk));
+    if (running === undefined || running.owner === chunk.owner) this.#search(chunk, done, isBrief);
+    // Bricks may have answered that search before this owner stored the chunk again.
+    else
+      running.waiting.push((found) =>
+        found.ok ? done(found) : this.#search(chunk, done, isBrief),
+      );
+  }
+
+  #search(chunk: SizedChunk, done: Done, isBrief: boolean): void {
     const name = searchName(chunk);
     const running = this.#searches.get(name);
     if (running !== undefined) {
+      running.isBrief &&= isBrief;
       running.waiting.push(done);
       return;
     }
     const { key, holders, dataFragments } = chunk;
     const search = newSearch(key, name, dataFragments ? [] : this.#sortHints(key, holders), done);
     if (chunk.compressedSectors) search.plainBytes = chunk.chunkSectors * sectorBytes;
+    search.owner = chunk.owner;
+    search.isBrief = isBrief;
     this.#searches.add(search);
     if (dataFragments === undefined) this.#askNext(search);
     else {
       const end = (outcome: FetchOutcome) => this.#end(search, outcome);
-      const coded = { key, holders, dataFragments };
+      const coded = { key, owner: noOwner, holders, dataFragments };
       new CodedSearch(this.#context, coded, this.#fetchFragment, end).advance();
     }
   }
@@ -189,6 +211,7 @@ export class ChunkReader {
       if (!search.asked.has(brick) && isReachable(state.bricks[String(brick)])) return brick;
     }
     if (search.slow !== null) return null;
+    if (search.isBrief && search.without.size > 0 && search.inFlight === 0) return null;
     search.order ??= readPlacement(state).order(search.key);
     for (const brick of search.order) {
       if (!search.asked.has(brick) && isReachable(state.bricks[String(brick)])) return brick;
@@ -260,6 +283,7 @@ export class ChunkReader {
     }
     if (result !== null) {
       search.without.add(brick);
+      search.isBrief &&= result.status === getStatus.absent;
       this.#countBadCopy(search, brick, result.status === getStatus.absent ? "missing" : "damaged");
     }
     this.#askNext(search);
@@ -267,13 +291,18 @@ export class ChunkReader {
 
   #countBadCopy(search: Search, brick: BrickNumber, what: "missing" | "damaged"): void {
     // A missing chunk needs repair only if the map lists this brick as having a copy.
-    if (what === "missing" && !search.holders.includes(brick)) return;
+    if (what === "missing" && (search.isBrief || !search.holders.includes(brick))) return;
     const { stats } = this.#context;
     if (what === "missing") stats.missingCopyReads += 1;
     else stats.damagedCopyReads += 1;
   }
 
   #end(search: Search, found: FetchOutcome): void {
+    // Another holder has the chunk, so it was hardly released.
+    if (found.ok && search.isBrief)
+      this.#context.stats.missingCopyReads += search.holders.filter((at) =>
+        search.without.has(at),
+      ).length;
     const outcome = search.plainBytes > 0 ? expanded(found, search.plainBytes) : found;
     search.ended = true;
     if (search.name !== unshared) this.#searches.remove(search);
@@ -328,6 +357,8 @@ function newSearch(key: Buffer, name: string, holders: readonly BrickNumber[], d
     name,
     next: null,
     holders,
+    owner: noOwner,
+    isBrief: false,
     slow: null,
     plainBytes: 0,
     waiting: [done],

@@ -6,6 +6,7 @@ import {
   putStatus,
 } from "../../chunk/chunk-messages.ts";
 import type { ChunkOrigin, PutPurpose } from "../../chunk/key.ts";
+import type { OwnedKey, Owner } from "../../chunk/owner.ts";
 import {
   chunkPutsMessage,
   decodeChunkPutsReply,
@@ -22,6 +23,7 @@ import {
   writePlacement,
 } from "../../cluster/placement/placement.ts";
 import { copiesNeeded, missingPin, writingCount } from "../../cluster/placement/redundancy.ts";
+import type { HeldChunk } from "../../map/table/stored-parts.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
@@ -66,8 +68,7 @@ interface Asked {
   alone: boolean;
 }
 
-export interface ChunkToStore {
-  readonly key: Buffer;
+export interface ChunkToStore extends OwnedKey {
   readonly origin: ChunkOrigin;
   readonly data: readonly Buffer[];
   readonly lengthBytes: number;
@@ -83,6 +84,7 @@ export interface ChunkToStore {
 
 class Storing {
   readonly key: Buffer;
+  readonly owner: Owner;
   readonly origin: ChunkOrigin;
   readonly data: readonly Buffer[];
   readonly lengthBytes: number;
@@ -104,12 +106,13 @@ class Storing {
   activeAt = -1;
 
   constructor(
-    { key, origin, data, lengthBytes, memory, purpose = "new", preferred }: ChunkToStore,
+    { key, owner, origin, data, lengthBytes, memory, purpose = "new", preferred }: ChunkToStore,
     { gcEpoch, withLocalCopy }: { gcEpoch: number; withLocalCopy: boolean },
     volume: () => Copies,
     done: (outcome: StoreOutcome) => void,
   ) {
     this.key = key;
+    this.owner = owner;
     this.origin = origin;
     this.data = data;
     this.lengthBytes = lengthBytes;
@@ -214,13 +217,8 @@ export class ChunkWriter {
   }
 
   /** Protects an existing chunk before a new reference to it is made (see `guardChunk`). */
-  guard(
-    key: Buffer,
-    holders: readonly BrickNumber[],
-    done: (guarded: Guarded) => void,
-    missed?: () => boolean,
-  ): StoreHandle {
-    return guardChunk(this.#context, key, holders, done, missed);
+  guard(source: HeldChunk, done: (guarded: Guarded) => void, missed?: () => boolean): StoreHandle {
+    return guardChunk(this.#context, source, done, missed);
   }
 
   close(): void {
@@ -397,7 +395,7 @@ export class ChunkWriter {
     const body =
       alone === null
         ? encodeChunkPuts(chunks, gcEpoch)
-        : encodeChunkPut(alone.key, alone.origin, alone.data, gcEpoch, alone.purpose);
+        : encodeChunkPut(alone.key, alone.origin, alone.data, gcEpoch, alone.purpose, alone.owner);
     if (alone !== null) puts[0]!.asked.alone = true;
     for (const { memory } of chunks) memory?.hold();
     const localBytes =

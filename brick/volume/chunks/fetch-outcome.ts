@@ -10,7 +10,7 @@ export type FetchOutcome =
   | { ok: true; bytes: Buffer; memory: LentMemory | null; isDegraded?: boolean }
   /** Every brick that may hold the chunk has reported it absent or damaged. */
   | { ok: false; fault: "lost" }
-  /** The chunk was not found, but some bricks have not answered. */
+  /** The chunk was not found, but some bricks were not asked or have not answered. */
   | { ok: false; fault: "away" };
 
 /**
@@ -20,4 +20,12 @@ export type FetchOutcome =
 export function searchName(chunk: HeldChunk): string {
   const name = plainKeyOf(chunk).toString("latin1");
   return chunk.dataFragments === undefined ? name : name + chunk.dataFragments;
+}
+
+/**
+ * Data are lost if the map still has a chunk of this name after a search has failed. The owner is
+ * part of the name, because a chunk may be released and then written again.
+ */
+export function lossName(chunk: HeldChunk): string {
+  return `${searchName(chunk)}/${chunk.owner}`;
 }

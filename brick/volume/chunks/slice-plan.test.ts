@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { noOwner } from "../../chunk/owner.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
 import { sliceCosts, slicesFor } from "./slice-plan.ts";
@@ -20,6 +21,7 @@ function overwritten(step: number): Extent[] {
       key: isPiece ? piece : chunk,
       chunkSector: isPiece ? 0 : firstSector,
       chunkSectors: isPiece ? sliceSectors : sectorsPerGrain,
+      owner: noOwner,
       holders: [1],
     });
     firstSector += sectorCount;

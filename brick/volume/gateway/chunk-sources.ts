@@ -135,11 +135,12 @@ export class ChunkSources {
   }
 
   #askHolders(part: Part, index: number, round: number): true {
-    this.#attached.reader.fetch(part.extents[index]!, (outcome) => {
+    const done = (outcome: FetchOutcome) => {
       // Repair may have moved the fragment. With the cached holders, every read would decode.
       if (outcome.ok && outcome.isDegraded) this.#attached.map.forget(part.grain);
       if (part.round === round) this.#fetched(part, index, outcome);
-    });
+    };
+    this.#attached.reader.fetch(part.extents[index]!, done, round === 1);
     return true;
   }
 

@@ -1,13 +1,20 @@
-import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
+import {
+  brickOf,
+  isReachable,
+  type VolumeRecord,
+  volumeByUuid,
+} from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { copiesNeeded, missingPin } from "../../cluster/placement/redundancy.ts";
 import { mayBeConverted } from "../../cluster/volume-codes.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import { type FetchOutcome, searchName } from "../chunks/fetch-outcome.ts";
+import { needNoClaim } from "../chunks/chunk-guard.ts";
+import { type FetchOutcome, lossName } from "../chunks/fetch-outcome.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
+import type { CopyCommand } from "../volume-command.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import { unavailable } from "./operation.ts";
 import { splitWrite } from "./split.ts";
@@ -43,7 +50,8 @@ const retryEveryMs = 100;
  *
  * - from or to an encrypted volume, because ciphertext is bound to its address;
  * - from coded or compressed chunks, because only a primary's own rewrite may name those;
- * - where a chunk has fewer copies than a write to the target must make;
+ * - where the ranges overlap, because one piece would release the source of another;
+ * - where fewer copies of a chunk can be claimed than a write to the target must make;
  * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data;
  * - where a mirror streams the target's writes, because the other site has none of these chunks.
  */
@@ -66,7 +74,10 @@ export class CopyCarrier {
     const chunks = [...found.values()].flat().filter(hasChunk);
     if (!chunks.every(isAsWritten)) return true;
     const state = this.#attached.state();
-    const copiesOf = ({ holders }: Extent) => holders.filter((at) => !isGone(state, at)).length;
+    const copiesOf = (chunk: Extent) =>
+      chunk.holders.filter((at) =>
+        needNoClaim(chunk) ? !isGone(state, at) : isReachable(brickOf(state, at)),
+      ).length;
     if (chunks.some((chunk) => copiesOf(chunk) < copiesNeeded(state, record))) return true;
     return chunks.some(({ holders }) => missingPin(state, record, holders) !== null);
   }
@@ -119,7 +130,7 @@ export class CopyCarrier {
     const atBytes = grain * grainBytes + firstSector * sectorBytes;
     if (!outcome.ok) {
       // The chunk may have been rewritten. It is lost only if a second look-up still returns it.
-      const name = searchName(extent);
+      const name = lossName(extent);
       if (outcome.fault !== "lost") return "again";
       if (this.#lost.has(name)) return { code: "lost", offsetBytes: atBytes };
       this.#lost.add(name);
@@ -135,9 +146,20 @@ export class CopyCarrier {
 }
 
 /** Whether a copy from `source` is likely to move data, so that it counts towards limits. */
-export function mayCarry(attached: AttachedVolume, source?: VolumeRecord): boolean {
+export function mayCarry(
+  attached: AttachedVolume,
+  copy: CopyCommand,
+  source?: VolumeRecord,
+): boolean {
+  const isOwn = copy.source.uuid === attached.record.uuid;
+  if (isOwn && overlaps(copy.source.offsetBytes, copy.offsetBytes, copy.lengthBytes)) return true;
   const hasFewer = source !== undefined && source.copies < attached.record.copies;
   return hasFewer || carriesAll(attached, source) || mayBeConverted(source ?? {});
+}
+
+/** Whether a copy within one volume overwrites some of its source. */
+export function overlaps(fromBytes: number, toBytes: number, lengthBytes: number): boolean {
+  return Math.abs(toBytes - fromBytes) < lengthBytes;
 }
 
 /** Whether a copy from `source` moves all its data, wherever the chunks are. */

@@ -5,6 +5,7 @@ import { grainBytes, sectorBytes } from "../../sizes.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
 import type { CopyCarrier } from "./copy-carrier.ts";
+import { overlaps } from "./copy-carrier.ts";
 import type { PieceSource } from "./piece-source.ts";
 import { splitReference, splitUnmap } from "./split.ts";
 
@@ -33,8 +34,7 @@ export interface CopyLookup {
  * References come from the primaries of the source's shards, never from a cache, so they are
  * current. The chunks are protected from garbage collection before the target refers to them
  * (chunk-guard.ts), and the shard refuses a reference whose protection is too old. If a chunk was
- * rewritten and collected in between, that part of the source is looked up again, unless the copy
- * itself may have overwritten it.
+ * rewritten and collected in between, that part of the source is looked up again.
  *
  * Where references are impossible, the data is read and written instead (copy-carrier.ts).
  */
@@ -45,8 +45,7 @@ export class CopyPieces implements PieceSource {
   /** The range still to be copied, relative to the start of the copy. */
   #startBytes = 0;
   #endBytes: number;
-  readonly #lengthBytes: number;
-  readonly #sameVolume: boolean;
+  readonly #overlaps: boolean;
   readonly #backwards: boolean;
   readonly #carrier: CopyCarrier;
   #abandoned = false;
@@ -67,8 +66,8 @@ export class CopyPieces implements PieceSource {
     this.#fromBytes = range.fromBytes;
     this.#toBytes = range.toBytes;
     this.#endBytes = range.lengthBytes;
-    this.#lengthBytes = range.lengthBytes;
-    this.#sameVolume = range.sameVolume;
+    this.#overlaps =
+      range.sameVolume && overlaps(range.fromBytes, range.toBytes, range.lengthBytes);
     this.#backwards = range.sameVolume && range.toBytes > range.fromBytes;
   }
 
@@ -79,7 +78,7 @@ export class CopyPieces implements PieceSource {
   takePieces(ready: (pieces: Piece[]) => void, failed: (fault: VolumeFault) => void): void {
     const refusal = this.#lookup.refusal();
     if (refusal !== null) failed(refusal);
-    else this.#lookUpStep(this.#step(), ready, failed);
+    else this.#lookUpStep({ ...this.#step(), mustCarry: this.#overlaps }, ready, failed);
   }
 
   renew(
@@ -87,20 +86,16 @@ export class CopyPieces implements PieceSource {
     ready: (pieces: Piece[]) => void,
     failed: (fault: VolumeFault) => void,
     isLast: boolean,
-  ): boolean {
+  ): void {
     const toBytes = grain * grainBytes + firstSector * sectorBytes;
     const fromBytes = toBytes - this.#toBytes + this.#fromBytes;
-    const isBefore = fromBytes + lengthBytes <= this.#toBytes;
-    const isBehind = fromBytes >= this.#toBytes + this.#lengthBytes;
-    if (this.#sameVolume && !isBefore && !isBehind) return false;
     const refusal = this.#lookup.refusal();
     if (refusal !== null) failed(refusal);
     else this.#lookUpStep({ fromBytes, lengthBytes, mustCarry: isLast }, ready, failed);
-    return true;
   }
 
   #lookUpStep(
-    part: { fromBytes: number; lengthBytes: number; mustCarry?: boolean },
+    part: { fromBytes: number; lengthBytes: number; mustCarry: boolean },
     ready: (pieces: Piece[]) => void,
     failed: (fault: VolumeFault) => void,
   ): void {
@@ -175,9 +170,9 @@ export class CopyPieces implements PieceSource {
         const to = Math.min(endBytes, start + extent.sectorCount * sectorBytes);
         if (to <= from) continue;
         unmapTo(from);
-        const { key, holders, chunkSectors } = extent;
+        const { key, owner, holders, chunkSectors } = extent;
         const chunkSector = extent.chunkSector + (from - start) / sectorBytes;
-        const part = { key, holders, chunkSector, chunkSectors };
+        const part = { key, owner, holders, chunkSector, chunkSectors };
         pieces.push(...splitReference(from + shiftBytes, to - from, part));
         at = to;
       }

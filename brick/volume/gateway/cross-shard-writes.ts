@@ -102,8 +102,11 @@ export class CrossShardWrites {
 
   /** Flags the parts of an atomic write that belong to a different shard than its first grain. */
   markHandoffs(parts: readonly GroupPart[]): readonly GroupPart[] {
-    const shard = this.#shardOf(parts[0]!.grain);
-    return parts.map((part) => ({ ...part, isHandoff: this.#shardOf(part.grain) !== shard }));
+    return parts.map((part) => ({ ...part, isHandoff: this.isHandoff(parts[0]!, part) }));
+  }
+
+  isHandoff(first: Pick<Piece, "grain">, part: Pick<Piece, "grain">): boolean {
+    return this.#shardOf(part.grain) !== this.#shardOf(first.grain);
   }
 
   /** Moves committed parts to their own shard. `done` gets false if the attachment ends first. */
@@ -187,7 +190,7 @@ export class CrossShardWrites {
     const chunks = new Map<GroupPart, GroupPart>();
     let gcEpoch = Number.POSITIVE_INFINITY;
     handoff.guards = handoff.parts.map((part) =>
-      this.#attached.writer.guard(part.key!, part.holders, (guarded) => {
+      this.#attached.writer.guard({ ...part, key: part.key! }, (guarded) => {
         chunks.set(part, { ...part, holders: guarded.holders, isHandoff: false });
         gcEpoch = Math.min(gcEpoch, guarded.gcEpoch);
         if (chunks.size < handoff.parts.length) return;

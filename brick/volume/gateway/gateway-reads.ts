@@ -4,7 +4,7 @@ import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import { searchName } from "../chunks/fetch-outcome.ts";
+import { lossName } from "../chunks/fetch-outcome.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";
 import { awaitedBricksText, waitTexts } from "../wait-texts.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
@@ -428,7 +428,7 @@ export class Reads implements ChunkReceiver {
     const extent = part.extents[index]!;
     const { platform, record } = this.#attached;
     platform.trace("chunk.missing", { volume: record.name, holders: extent.holders, fault });
-    const name = searchName(extent);
+    const name = lossName(extent);
     if (fault === "lost" && part.lostKeys?.has(name)) {
       const offsetBytes = part.grain * grainBytes + extent.firstSector * sectorBytes;
       const lostAt = Math.max(part.read.offsetBytes, offsetBytes);

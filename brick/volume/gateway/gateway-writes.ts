@@ -11,7 +11,7 @@ import type { Change } from "./change.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
 import { MirroredWrite } from "./mirror-gate.ts";
 import { Operation, type Origin, unavailable } from "./operation.ts";
-import { type PieceOwner, PieceWrite } from "./piece-write.ts";
+import { type PieceCommand, PieceWrite } from "./piece-write.ts";
 import type { HeldRange } from "./range-lock.ts";
 import type { Access } from "./unit-check.ts";
 
@@ -78,7 +78,7 @@ export class Writes {
  * A finishing command still succeeds if all its pieces commit. A cancelling one has failed. In a
  * synchronous mirror, a settled command waits for the other site before it is answered.
  */
-class WriteOperation extends Operation implements PieceOwner {
+class WriteOperation extends Operation implements PieceCommand {
   readonly attached: AttachedVolume;
   readonly crossShardWrites: CrossShardWrites;
   readonly access: Access;
@@ -263,7 +263,7 @@ class WriteOperation extends Operation implements PieceOwner {
     isWithinCall = false;
   }
 
-  // The `PieceOwner` interface, which the writes of the individual pieces call.
+  // The `PieceCommand` interface, which the writes of the individual pieces call.
 
   holdsRange(): boolean {
     return this.#state !== "waiting" && this.#state !== "settled";
@@ -306,7 +306,8 @@ class WriteOperation extends Operation implements PieceOwner {
       }
       this.#finishIfSettled();
     };
-    return source.renew(write.piece, ready, (fault) => this.fail(fault), renewals === renewalsMax);
+    source.renew(write.piece, ready, (fault) => this.fail(fault), renewals === renewalsMax);
+    return true;
   }
 
   #endPiece(write: PieceWrite): void {

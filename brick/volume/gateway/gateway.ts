@@ -70,7 +70,7 @@ export class Gateway extends VolumeCommands<Origin> {
   #movedBytes(command: VolumeCommand): number {
     const moves =
       command.type === "copy"
-        ? mayCarry(this.attached, this.#sourceVolume(command))
+        ? mayCarry(this.attached, command, this.#sourceVolume(command))
         : command.type !== "unmap" && command.type !== "allocation";
     return moves ? commandBytes(command) : 0;
   }

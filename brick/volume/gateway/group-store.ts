@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { noOwner, type OwnedKey } from "../../chunk/owner.ts";
 import type { GroupPart } from "../../map/messages/group.ts";
 import { withKeyDomain } from "../../map/table/grain.ts";
 import type { StoreHandle, StoreOutcome } from "../chunks/chunk-writer.ts";
@@ -12,7 +13,7 @@ export type GroupOutcome =
 export type StorePiece = (
   piece: Piece,
   data: Buffer[],
-  done: (key: Buffer, outcome: StoreOutcome) => void,
+  done: (chunk: OwnedKey, outcome: StoreOutcome) => void,
 ) => StoreHandle;
 
 /** Stores all chunks of a multi-grain write in parallel, and completes when all are durable. */
@@ -39,14 +40,14 @@ export function storeGroup(
   for (const [at, piece] of group.entries()) {
     if (piece.data === null) continue;
     waiting += 1;
-    const handle = store(piece, piece.data, (key, outcome) => {
+    const handle = store(piece, piece.data, (chunk, outcome) => {
       if (ended) return;
       if (!outcome.ok) {
         end();
         done(outcome);
         return;
       }
-      parts[at] = partOf(piece, key, outcome.holders);
+      parts[at] = partOf(piece, chunk, outcome.holders);
       gcEpoch = gcEpoch === 0 ? outcome.gcEpoch : Math.min(gcEpoch, outcome.gcEpoch);
       conclude();
     });
@@ -59,10 +60,11 @@ export function storeGroup(
   return { abandon: end };
 }
 
-function partOf(piece: Piece, key: Buffer | null, holders: readonly number[]): GroupPart {
+function partOf(piece: Piece, stored: OwnedKey | null, holders: readonly number[]): GroupPart {
   const { grain, firstSector, sectorCount } = piece;
   assert(piece.grainCount === 0 && piece.part === undefined);
-  const chunk = { chunkSector: 0, chunkSectors: sectorCount, key, holders };
+  const { key = null, owner = noOwner } = stored ?? {};
+  const chunk = { chunkSector: 0, chunkSectors: sectorCount, key, owner, holders };
   const part = {
     grain,
     grainCount: 0 as const,

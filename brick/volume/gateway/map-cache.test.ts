@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { noOwner } from "../../chunk/owner.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
 import { MapCache, type MapFill } from "./map-cache.ts";
@@ -49,7 +50,15 @@ function extentOf(first: number, count: number, write: number, chunkSector = 0):
   const key = Buffer.alloc(32);
   key.writeUInt32BE(write, 0);
   const holders = [1 + (write % 3), 4];
-  return { firstSector: first, sectorCount: count, chunkSector, chunkSectors: 128, key, holders };
+  return {
+    firstSector: first,
+    sectorCount: count,
+    chunkSector,
+    chunkSectors: 128,
+    key,
+    owner: noOwner,
+    holders,
+  };
 }
 
 function longer(extent: Extent): Extent {

@@ -7,6 +7,7 @@ import {
   withForm,
   withKeyDomain,
 } from "../../map/table/grain.ts";
+import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, sectorsPerGrain } from "../../sizes.ts";
 import { EmptyRanges } from "./empty-ranges.ts";
 
@@ -19,7 +20,7 @@ export interface MapFill {
   ended: boolean;
 }
 
-const cellBytes = 64;
+const cellBytes = 72;
 const cellsPerPage = 4096;
 const slotsMin = 1024;
 const noGrain = -1;
@@ -31,7 +32,7 @@ const noExtents: readonly Extent[] = [];
  * cells, in order of sectors:
  *
  *     next[4] firstSector[1] sectorCount[1] chunkSector[1] holderCount[1] holders[8 x 2]
- *     chunkSectors[1] k[1] keyDomain[2] codec[1] zero[3] key[32]
+ *     chunkSectors[1] k[1] keyDomain[2] codec[1] zero[3] key[32] owner[8]
  *
  * `next` is the index of the next cell plus one. A known grain without cells reads as zeros. A full
  * cache evicts grains by the clock algorithm.
@@ -313,6 +314,7 @@ export class MapCache {
     page[at + 28] = codecOf(extent);
     if (extent.keyDomain !== undefined) page.writeUInt16BE(extent.keyDomain, at + 26);
     extent.key.copy(page, at + 32);
+    writeUint64(page, extent.owner, at + 64);
     return cell;
   }
 
@@ -454,6 +456,7 @@ function readCell(page: Buffer, at: number): Extent {
     firstSector: page[at + 4]!,
     sectorCount: page[at + 5]!,
     key,
+    owner: readUint64(page, at + 64),
     chunkSector: page[at + 6]!,
     chunkSectors: page[at + 24]!,
     holders,

@@ -10,16 +10,15 @@ export interface PieceSource {
   /** Calls back once, possibly synchronously, with the next pieces or with a fault. */
   takePieces(ready: (pieces: Piece[]) => void, failed: (fault: VolumeFault) => void): void;
   /**
-   * Supplies replacements for a piece whose referenced chunk is gone, and calls back once. Returns
-   * false if that is impossible because the source may have been overwritten. The last attempt
-   * reads the data, because only a read can tell that they are lost.
+   * Supplies replacements for a piece whose referenced chunk is gone, and calls back once. The last
+   * attempt reads the data, because only a read can tell that they are lost.
    */
   renew?(
     piece: Piece,
     ready: (pieces: Piece[]) => void,
     failed: (fault: VolumeFault) => void,
     isLast: boolean,
-  ): boolean;
+  ): void;
   /** Called when the command ends early. No callback runs afterwards. */
   abandon(): void;
 }

@@ -1,5 +1,6 @@
 import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
+import { newOwner, noOwner, type OwnedKey, type Owner } from "../../chunk/owner.ts";
 import { replicasOf, shardOf } from "../../cluster/cluster-state.ts";
 import { takeInlineChunks } from "../../cluster/placement/full-bricks.ts";
 import { openPin } from "../../cluster/placement/pins.ts";
@@ -28,7 +29,7 @@ import {
 } from "./shard-link.ts";
 
 /** The command that a piece belongs to. */
-export interface PieceOwner {
+export interface PieceCommand {
   readonly attached: AttachedVolume;
   readonly crossShardWrites: CrossShardWrites;
   readonly startMs: number;
@@ -64,7 +65,7 @@ const stalePieces = new WeakSet<Piece>();
  */
 export class PieceWrite {
   readonly piece: Piece;
-  readonly #owner: PieceOwner;
+  readonly #command: PieceCommand;
   #storing: StoreHandle | null = null;
   #link: ShardLink | null = null;
   #mapOperation: MapOperation | null = null;
@@ -74,14 +75,14 @@ export class PieceWrite {
   /** When the map operation was submitted, if its latency is being sampled. */
   #mapSinceMs = 0;
 
-  constructor(owner: PieceOwner, piece: Piece) {
-    this.#owner = owner;
+  constructor(command: PieceCommand, piece: Piece) {
+    this.#command = command;
     this.piece = piece;
   }
 
   start(): void {
     const { piece } = this;
-    const { stats, options } = this.#owner.attached;
+    const { stats, options } = this.#command.attached;
     if (piece.group !== undefined) {
       stats.piecesGrouped += piece.group.length;
       this.#storeGroup(piece.group);
@@ -93,14 +94,14 @@ export class PieceWrite {
       return;
     }
     if (piece.isLost) {
-      const { gcEpoch } = this.#owner.attached.state();
+      const { gcEpoch } = this.#command.attached.state();
       this.#commit({ key: lostKey, holders: [], inline: null, gcEpoch });
       return;
     }
     if (piece.data === null) {
       stats.piecesZero += 1;
       // During a restore, even unwritten grains need an unmap record to hide the backup's data.
-      const isKnown = this.#owner.attached.restoring === null;
+      const isKnown = this.#command.attached.restoring === null;
       if (piece.grainCount > 0 && isKnown) this.#unmapRun();
       else this.#commit(null);
       return;
@@ -111,8 +112,8 @@ export class PieceWrite {
     if (piece.lengthBytes < options.inlineMaxBytes && this.#mayInline()) {
       stats.piecesInline += 1;
       // Never reuse the memory: nothing reports when the map message is done with it.
-      this.#owner.memory = null;
-      this.#commit({ key, holders: [], inline: piece.data, gcEpoch: 0 });
+      this.#command.memory = null;
+      this.#commit({ key, owner: this.#newOwner(), holders: [], inline: piece.data, gcEpoch: 0 });
       return;
     }
     stats.piecesStored += 1;
@@ -131,7 +132,7 @@ export class PieceWrite {
 
   /** See `Operation.waitsFor`. */
   waitsFor(): string {
-    const { attached } = this.#owner;
+    const { attached } = this.#command;
     const { part, group = [this.piece] } = this.piece;
     if (this.#storing === null) {
       const { grain } = this.#isHandedOff ? group.at(-1)! : this.piece;
@@ -160,7 +161,7 @@ export class PieceWrite {
    * needs enough replicas, including the volume's pinned brick, and none short of space.
    */
   #mayInline(): boolean {
-    const { attached } = this.#owner;
+    const { attached } = this.#command;
     const state = attached.state();
     const view = state.shards[shardOf(attached.record, this.piece.grain)]!;
     const replicas = replicasOf(view);
@@ -173,18 +174,19 @@ export class PieceWrite {
   // Step 1: store the chunk.
 
   #storeChunk(key: Buffer, data: Buffer[]): void {
-    const { stages } = this.#owner.attached.stats;
+    const { stages } = this.#command.attached.stats;
     const sinceMs = stages.since(stage.writeStore);
-    this.#storing = this.#store(this.piece, key, data, (outcome) => {
+    const owner = this.#newOwner();
+    this.#storing = this.#store(this.piece, { key, owner }, data, (outcome) => {
       stages.took(stage.writeStore, sinceMs);
       if (this.#ended) return;
       if (!outcome.ok) {
         this.#storing = null;
-        this.#owner.fail({ code: outcome.fault });
+        this.#command.fail({ code: outcome.fault });
         return;
       }
       const { holders, gcEpoch } = outcome;
-      this.#commit({ key, holders, inline: null, gcEpoch });
+      this.#commit({ key, owner, holders, inline: null, gcEpoch });
     });
     // If the store failed synchronously, `end` ran before the handle was assigned.
     if (this.#ended) this.#storing.abandon();
@@ -193,40 +195,52 @@ export class PieceWrite {
   /** Stores all chunks of a multi-grain write, however small, before updating the map. */
   #storeGroup(group: readonly Piece[]): void {
     const store: StorePiece = (piece, data, stored) => {
-      const key = this.#keyOf(piece, data);
-      return this.#store(piece, key, data, (outcome) => stored(key, outcome));
+      // A part that is handed off enters the map in two shards, so it cannot have an owner.
+      const isHandoff = this.#command.crossShardWrites.isHandoff(this.piece, piece);
+      const chunk = {
+        key: this.#keyOf(piece, data),
+        owner: isHandoff ? noOwner : this.#newOwner(),
+      };
+      return this.#store(piece, chunk, data, (outcome) => stored(chunk, outcome));
     };
     const handle = storeGroup(group, store, (outcome) => {
       if (this.#ended) return;
       if (!outcome.ok) {
         this.#storing = null;
-        this.#owner.fail({ code: outcome.fault });
+        this.#command.fail({ code: outcome.fault });
         return;
       }
-      const parts = this.#owner.crossShardWrites.markHandoffs(outcome.parts);
+      const parts = this.#command.crossShardWrites.markHandoffs(outcome.parts);
       this.#commit({ key: null, holders: [], inline: null, gcEpoch: outcome.gcEpoch, parts });
     });
     if (this.#ended) handle.abandon();
     else if (this.#mapOperation === null) this.#storing = handle;
   }
 
+  /** Each chunk of each attempt gets its own owner: an earlier attempt's may be released. */
+  #newOwner(): Owner {
+    const { attached } = this.#command;
+    return newOwner(attached.platform.prng, attached.state());
+  }
+
   #keyOf({ lengthBytes }: Piece, data: readonly Buffer[]): Buffer {
-    const { writer, slices } = this.#owner.attached;
+    const { writer, slices } = this.#command.attached;
     return writer.wantsLocalCopy ? slices.keyOfOwn(data, lengthBytes) : chunkKey(data);
   }
 
   #store(
     piece: Piece,
-    key: Buffer,
+    { key, owner }: OwnedKey,
     data: Buffer[],
     done: (outcome: StoreOutcome) => void,
   ): StoreHandle {
-    const { attached, memory } = this.#owner;
+    const { attached, memory } = this.#command;
     const { grain, firstSector, lengthBytes } = piece;
     const sequence = attached.nextOriginSequence();
     const origin = { branch: attached.branch, grain, firstSector, sequence };
     const chunk = {
       key,
+      owner,
       origin,
       data,
       lengthBytes,
@@ -237,12 +251,16 @@ export class PieceWrite {
   }
 
   /** Protects an existing chunk from garbage collection, then commits a reference to it. */
-  #refer({ key, holders }: ReferencedPart): void {
+  #refer(source: ReferencedPart): void {
+    const { attached } = this.#command;
+    const missed = () => this.#command.renewPiece(this);
     const guarded = (kept: Guarded) => {
-      if (!this.#ended) this.#commit({ key, ...kept, inline: null });
+      if (this.#ended) return;
+      // A holder has gone down, or has released the chunk, since the source was looked up.
+      if (kept.holders.length < copiesNeeded(attached.state(), attached.record) && missed()) return;
+      this.#commit({ key: source.key, ...kept, inline: null });
     };
-    const missed = () => this.#owner.renewPiece(this);
-    this.#storing = this.#owner.attached.writer.guard(key, holders, guarded, missed);
+    this.#storing = attached.writer.guard(source, guarded, missed);
   }
 
   // Step 2: update the address map.
@@ -262,46 +280,46 @@ export class PieceWrite {
     };
     const wanted = () => !this.#ended;
     const lookup = new Lookup(grain, grainCount, wanted, answered);
-    this.#owner.attached.linkOf(grain).lookup(lookup);
+    this.#command.attached.linkOf(grain).lookup(lookup);
   }
 
   /** Commits the piece's new chunk to the map. A null chunk unmaps the sectors. */
   #commit(chunk: CommittedChunk | null): void {
-    const { attached } = this.#owner;
+    const { attached } = this.#command;
     this.#storing = null;
     this.#link = attached.linkOf(this.piece.grain);
     this.#mapOperation = new MapOperation(this.piece, chunk, (outcome) => this.#settled(outcome));
     this.#mapSinceMs = attached.stats.stages.since(stage.writeMap);
-    assert(this.#owner.holdsRange(), "a piece outlives its command");
+    assert(this.#command.holdsRange(), "a piece outlives its command");
     this.#link.submit(this.#mapOperation);
   }
 
   #settled(outcome: MapOutcome): void {
-    const owner = this.#owner;
-    const { attached } = owner;
+    const command = this.#command;
+    const { attached } = command;
     if (outcome.code === "stale") {
       stalePieces.add(this.piece);
-      owner.pieceStale(this);
-    } else if (outcome.code === "ended") owner.pieceFailed(this, attached.endFault());
+      command.pieceStale(this);
+    } else if (outcome.code === "ended") command.pieceFailed(this, attached.endFault());
     else if (outcome.code === "no_space") this.#waitForShard();
-    else if (outcome.code !== "done") owner.pieceFailed(this, { code: outcome.code });
+    else if (outcome.code !== "done") command.pieceFailed(this, { code: outcome.code });
     else if (!this.#handOff(outcome)) {
       attached.stats.stages.took(stage.writeMap, this.#mapSinceMs);
       this.#cache(outcome.holders);
-      owner.pieceLanded(this, this.#copiesOf(outcome.holders));
+      command.pieceLanded(this, this.#copiesOf(outcome.holders));
     }
   }
 
   /** Handles a shard replica that is out of space: retries the piece while space may be freed. */
   #waitForShard(): void {
-    const { attached, startMs } = this.#owner;
+    const { attached, startMs } = this.#command;
     this.#mapOperation = null;
-    if (this.#owner.isCancelled() || isRefusalDue(attached, startMs)) {
-      this.#owner.pieceFailed(this, { code: "no_space" });
+    if (this.#command.isCancelled() || isRefusalDue(attached, startMs)) {
+      this.#command.pieceFailed(this, { code: "no_space" });
       return;
     }
     attached.platform.clock.after(spaceRetryMs, () => {
-      if (!this.#ended) this.#owner.pieceStale(this);
+      if (!this.#ended) this.#command.pieceStale(this);
     });
   }
 
@@ -311,7 +329,7 @@ export class PieceWrite {
     const handedOff = this.#mapOperation?.parts.filter((part) => part.isHandoff) ?? [];
     if (handedOff.length === 0) return false;
     this.#isHandedOff = true;
-    this.#owner.crossShardWrites.handOff(this.#link!, handedOff, (whole) =>
+    this.#command.crossShardWrites.handOff(this.#link!, handedOff, (whole) =>
       this.#settled(whole ? outcome : { code: "ended" }),
     );
     return true;
@@ -330,7 +348,7 @@ export class PieceWrite {
   #cache(holders: readonly BrickNumber[]): void {
     const { grain, grainCount, firstSector, sectorCount, part, keyDomain } = this.piece;
     const parts: readonly GroupPart[] = this.#mapOperation?.parts ?? [];
-    const { map, restoring } = this.#owner.attached;
+    const { map, restoring } = this.#command.attached;
     if (grainCount > 0 && restoring !== null) {
       // During a restore, invalidate instead: the cache cannot tell unmapped from not yet restored.
       for (let at = 0; at < grainCount; at += 1) map.outdate(grain + at);
@@ -339,8 +357,8 @@ export class PieceWrite {
     else {
       const chunkSector = part?.chunkSector ?? 0;
       const chunkSectors = part?.chunkSectors ?? sectorCount;
-      const key = this.#mapOperation?.key ?? null;
-      const chunk = { chunkSector, chunkSectors, key, holders, keyDomain };
+      const { key = null, owner = noOwner } = this.#mapOperation ?? {};
+      const chunk = { chunkSector, chunkSectors, key, owner, holders, keyDomain };
       this.#cacheChange({ grain, firstSector, sectorCount, ...chunk });
     }
   }
@@ -349,7 +367,7 @@ export class PieceWrite {
     const { grain, firstSector, sectorCount, key } = change;
     // `change` already has the fields of an extent, so it only needs the chunk's key.
     const extent = key === null ? null : { ...change, key };
-    const { map, restoring } = this.#owner.attached;
+    const { map, restoring } = this.#command.attached;
     if (extent === null && restoring !== null) map.outdate(grain);
     else map.commit(grain, firstSector, sectorCount, extent);
   }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { bytesOf, makeBench, makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
+import { noOwner } from "../../chunk/owner.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { memoryBytesMin, memoryParts } from "../../memory/memory-budget.ts";
@@ -81,7 +82,13 @@ function keyOf(volume: number, grain: number): Buffer {
 
 function extentOf(volume: number, grain: number): Extent {
   const all = { firstSector: 0, sectorCount: sectorsPerGrain, chunkSector: 0 };
-  return { ...all, chunkSectors: sectorsPerGrain, key: keyOf(volume, grain), holders: [1, 2] };
+  return {
+    ...all,
+    chunkSectors: sectorsPerGrain,
+    key: keyOf(volume, grain),
+    owner: noOwner,
+    holders: [1, 2],
+  };
 }
 
 function follow(ahead: ReadAhead, firstGrain: number, grains: number): void {

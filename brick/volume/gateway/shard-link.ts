@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { noOwner, type Owner } from "../../chunk/owner.ts";
 import {
   type ClusterState,
   isReachable,
@@ -62,6 +63,8 @@ export type MapOutcome =
 export interface CommittedChunk {
   /** Null for a group of chunks. */
   readonly key: Buffer | null;
+  /** Only a chunk that this operation has stored, or carries inline, has an owner. */
+  readonly owner?: Owner;
   /** The bricks that hold the chunk, unless it is inline. */
   readonly holders: readonly BrickNumber[];
   /** The chunk's data if it is small enough to travel inside the map operation, or else null. */
@@ -81,6 +84,7 @@ export interface CommittedChunk {
 export class MapOperation {
   readonly piece: Piece;
   readonly key: Buffer | null;
+  readonly owner: Owner;
   readonly holders: readonly BrickNumber[];
   readonly inline: readonly Buffer[] | null;
   readonly gcEpoch: number;
@@ -97,6 +101,7 @@ export class MapOperation {
   constructor(piece: Piece, chunk: CommittedChunk | null, settled: (outcome: MapOutcome) => void) {
     this.piece = piece;
     this.key = chunk === null ? null : chunk.key;
+    this.owner = chunk?.owner ?? noOwner;
     this.holders = chunk === null ? [] : chunk.holders;
     this.inline = chunk === null ? null : chunk.inline;
     this.gcEpoch = chunk === null ? 0 : chunk.gcEpoch;
@@ -358,6 +363,7 @@ export class ShardLink {
       sectorCount: piece.sectorCount,
       part: piece.part ?? null,
       key,
+      owner: operation.owner,
       holders,
       keyDomain: piece.keyDomain,
       inline,

@@ -4,7 +4,7 @@ import { type Extent, plainKeyOf } from "../../map/table/grain.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
-import { searchName } from "../chunks/fetch-outcome.ts";
+import { lossName } from "../chunks/fetch-outcome.ts";
 import { assemble } from "../gateway/read-parts.ts";
 
 /** A chunk's data in pooled memory, which is reused after `release`. */
@@ -18,7 +18,7 @@ interface BorrowedChunk {
 interface MissingChunk {
   readonly ok: false;
   readonly fault: "lost" | "away";
-  /** The chunk and its storage form (`searchName`). */
+  /** The chunk and its storage form (`lossName`). */
   readonly name: string;
 }
 
@@ -77,7 +77,7 @@ export class GrainChunks {
     return new Promise((resolve) => {
       this.#reader.fetch(extent, (outcome) => {
         if (!outcome.ok) {
-          resolve({ ...outcome, name: searchName(extent) });
+          resolve({ ...outcome, name: lossName(extent) });
           return;
         }
         const { bytes, memory } = outcome;

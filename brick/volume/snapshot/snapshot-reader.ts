@@ -18,7 +18,7 @@ import type { TimeShare } from "../../platform/time-share.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
-import { searchName } from "../chunks/fetch-outcome.ts";
+import { lossName } from "../chunks/fetch-outcome.ts";
 import { GrainChunks, type GrainRead } from "./grain-chunks.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
 import { type GrainRange, type Pace, SnapshotMap } from "./snapshot-map.ts";
@@ -209,7 +209,7 @@ export class SnapshotReader implements SnapshotSource {
     let deadlineMs = platform.clock.nowMs() + options.operationDeadlineMs;
     let lostName: string | null = null;
     const skipped = new Set<string>();
-    const isSkipped = (extent: Extent) => skipped.size > 0 && skipped.has(searchName(extent));
+    const isSkipped = (extent: Extent) => skipped.size > 0 && skipped.has(lossName(extent));
     let found = extents;
     let read = await this.#grains.read(grain, found, cipher);
     while (!read.ok) {

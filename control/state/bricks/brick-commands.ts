@@ -76,6 +76,7 @@ export const spacePressure = z.object({
   throttled: z.boolean(),
   reclaiming: z.boolean(),
   outOfSpace: z.boolean(),
+  ignoresReleases: z.boolean().optional(),
   counting: z.boolean().optional(),
   fileSystem: z.object({ id: z.string().max(64), wantedBytes: counter }).optional(),
 });

@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import { grainsPerShardRun } from "../../../brick/cluster/cluster-state.ts";
 import { recordBytesInBatch } from "../../../brick/log/batch-format.ts";
 import { newSegment } from "../../../brick/log/segment.ts";
@@ -141,7 +142,7 @@ async function addChunks(disk: Disk, kv: Kv, volume: SparseVolume): Promise<void
       offsetBytes,
       lengthBytes,
       damaged: false,
-      shared: false,
+      owner: noOwner,
       gcEpoch: 0,
     };
     return { key: storeKeys.chunkKvKey(key), value: storeKeys.encodeChunkEntry(entry) };
@@ -192,6 +193,7 @@ function extentsOf(volume: SparseVolume, grain: number) {
       chunkSector: 0,
       chunkSectors: sectorCount,
       key,
+      owner: noOwner,
       holders,
     });
   }

@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import { recordBytesInBatch } from "../../../brick/log/batch-format.ts";
 import { newSegment } from "../../../brick/log/segment.ts";
 import { logFolder, segmentOfName, segmentPath } from "../../../brick/log/segment-files.ts";
@@ -45,7 +46,7 @@ export async function fillStore(storeFolder: string, bytes: number): Promise<num
     for (let at = 0; at < inThis; at += 1) {
       const offsetBytes = firstOffsetBytes + at * chunkStrideBytes;
       const place = { segment, epoch: 1, offsetBytes, lengthBytes: chunkBytes };
-      const value = encodeChunkEntry({ ...place, damaged: false, shared: false, gcEpoch: 0 });
+      const value = encodeChunkEntry({ ...place, damaged: false, owner: noOwner, gcEpoch: 0 });
       changes.push({ key: chunkKvKey(randomBytes(32)), value });
     }
     made += inThis;

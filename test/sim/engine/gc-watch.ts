@@ -1,3 +1,5 @@
+import { mayGetReleases } from "../../../brick/cluster/epochs.ts";
+import { leadingRole } from "../../../brick/map/replica/requests.ts";
 import { isLeadConfirmed } from "../../../brick/map/replica/upkeep-changes.ts";
 import { hasChunk } from "../../../brick/map/table/grain.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
@@ -131,13 +133,20 @@ export class GcWatch {
     for (const node of nodes.values()) {
       const state = node.control.state();
       for (const replica of node.map.replicas()) {
-        if (!isLeadConfirmed(replica)) continue;
+        // The successor of a primary without a lease may have released its chunks.
+        if (!isLeadConfirmed(replica) || leadingRole(replica) === null) continue;
         const { shard, metadata } = replica;
         const { entries } = node.map.table.scan("base", shard, metadata.incarnation, null, 100_000);
         for (const { branch, grain, value } of entries) {
           for (const extent of value.extents) {
             // code-watch.ts checks fragments.
             if (!hasChunk(extent) || extent.dataFragments !== undefined) continue;
+            for (const brick of extent.holders.filter((at) => mayGetReleases(state, at))) {
+              const store = nodes.get(brick)?.store;
+              const owner = store?.protection.obeysReleases && store.chunks.ownerOf(extent.key);
+              if (!owner || owner === extent.owner || this.#isHarmed(brick)) continue;
+              return `branch ${branch} grain ${grain}: brick ${brick} knows of another owner only`;
+            }
             const needed = Math.min(copies, extent.holders.length);
             // Count each stopped brick as having a copy, since its store cannot be checked.
             let held = this.#cluster.bricks.length - nodes.size;

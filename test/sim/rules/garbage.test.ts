@@ -11,6 +11,7 @@ import { Workers } from "../../../brick/platform/workers.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { gcOptionsDefault } from "../../../brick/upkeep/gc/gc-options.ts";
 import { MarkWalk } from "../../../brick/upkeep/gc/mark-walk.ts";
+import { recordOfHint } from "../../../brick/upkeep/walk/fitting-hints.ts";
 import { MapWalk } from "../../../brick/upkeep/walk/map-walk.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { messageType } from "../../formats/message-table.ts";
@@ -48,7 +49,8 @@ test("GC does not delete a garbage chunk that a new write deduplicates against",
   // update would be stale, and the gateway would store the chunk again, hiding a wrong sweep.
   const cluster = await SimCluster.start({ gcEveryMs: 4000, shardCount: 1 });
   const gateway = cluster.shard().primary;
-  await cluster.disk.writeText(gateway, 1, "twice", grainBytes);
+  // Two writes make the chunk shared, so that it is left to the sweep.
+  for (const _ of [1, 2]) await cluster.disk.writeText(gateway, 1, "twice", grainBytes);
   const holders = copiesOf(cluster, 1);
   await cluster.disk.unmapText(gateway, 1);
   // The garbage chunk becomes due for deletion when GC finishes marking, two epochs from now.
@@ -56,7 +58,7 @@ test("GC does not delete a garbage chunk that a new write deduplicates against",
   await cluster.until(() => cluster.state.gcEpoch === epoch);
   cluster.lose(gateway, messageType.mapWrite);
   const write = cluster.disk.askWrite(gateway, 2, "twice", grainBytes);
-  const hits = () => holders.filter((brick) => cluster.node(brick).store.counters.dedupHits > 0);
+  const hits = () => holders.filter((brick) => cluster.node(brick).store.counters.dedupHits > 1);
   await cluster.until(() => hits().length === holders.length);
   assert.ok(cluster.state.gc!.marked < epoch);
   await swept(cluster, epoch);
@@ -146,7 +148,8 @@ test("an epoch in which a named brick restarts keeps a copy that no record names
   const chunk = { generation: 0, grain: 1, key: keyOf("stray", grainBytes) };
   const wrong = holders.map((brick) => (brick === unnamed ? lacking : brick));
   const epoch = cluster.state.gcEpoch + 1;
-  const hints = [{ ...chunk, holders: wrong }];
+  const { owner } = recordOfHint(map.led()[0]!, branch, chunk)!.extents[0]!;
+  const hints = [{ ...chunk, owner, holders: wrong }];
   assert.ok(proposeHints(map.led()[0]!, { branch, hints }, epoch - 1));
   // The brick answers wrongly, and loses its marks before it can check them.
   const { walks } = gc.counters;

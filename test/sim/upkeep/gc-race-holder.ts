@@ -1,4 +1,5 @@
 import { memoryKv } from "../../../brick/backup/testing/memory-kv.ts";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import { encodeBatch } from "../../../brick/platform/kv-batch.ts";
 import { type Disk, DiskError, type DiskFile, type Kv } from "../../../brick/platform/platform.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
@@ -56,9 +57,10 @@ export class RaceHolder {
   /** Answers a mark from this source (chunk/mark-messages.ts), as the store does. */
   mark(epoch: number, source: string, key: Buffer): Promise<boolean[]> {
     this.protection.advanceTo(epoch);
-    if (source === "recheck") return this.marks.recheck(epoch, [key]);
-    if (source !== "walk") return this.protection.protectMany([key]);
-    return this.marks.take(epoch, Array(namesPerChunk).fill(key), Array(namesPerChunk).fill(0));
+    const chunk = { key, owner: noOwner };
+    if (source === "recheck") return this.marks.recheck(epoch, [chunk]);
+    if (source !== "walk") return this.protection.protectMany([chunk]);
+    return this.marks.take(epoch, Array(namesPerChunk).fill(chunk));
   }
 
   checkpoint(): void {

@@ -1,3 +1,4 @@
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import { type ClusterState, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import {
   isCheckDue,
@@ -291,7 +292,7 @@ export class GcRace {
       const entry = holder.index.find(keys[key]!);
       if (entry === null) holder.write(keys[key]!);
       else this.#counts.hits += 1;
-      if (this.#rules.protectsHits) holder.protection.protect(keys[key]!, entry);
+      if (this.#rules.protectsHits) holder.protection.protect(keys[key]!, noOwner, entry);
       this.#later(stored);
     });
   }
@@ -520,7 +521,7 @@ export class GcRace {
   ): Promise<void> {
     const primary = this.#bricks[shard.primary - 1]!;
     const page = new MarkPage();
-    page.add(keys[key]!, hints, copies);
+    page.add({ key: keys[key]!, owner: noOwner, holders: hints }, copies);
     const ask = async (number: BrickNumber, source: string) => {
       const brick = this.#bricks[number - 1]!;
       do {
@@ -530,7 +531,7 @@ export class GcRace {
         this.#counts.operations += 1;
         page.noteAnswer(
           number,
-          [keys[key]!],
+          [{ key: keys[key]!, owner: noOwner }],
           await brick.holder.mark(walk.epoch, source, keys[key]!),
         );
         return;

@@ -114,13 +114,13 @@ test("rewriting identical data is not counted as garbage", async () => {
   const { cluster, host } = await startSmall();
   const volume = cluster.volumeAt(1)!;
   const write = (byte: number) => host.complete(volume.write(0, [Buffer.alloc(grainBytes, byte)]));
-  const releasedBytes = () => cluster.sum(({ map }) => map.counters.releasedBytes);
+  const garbageBytes = () => cluster.sum(({ store }) => store.counters.unreleasedBytes);
   for (let time = 0; time < 10; time += 1) assert.ok((await write(1)).ok);
   await cluster.run(1000);
-  assert.equal(releasedBytes(), 0);
+  assert.equal(garbageBytes(), 0);
   assert.ok((await write(2)).ok);
   await cluster.run(1000);
-  assert.equal(releasedBytes(), 2 * grainBytes);
+  assert.equal(garbageBytes(), 2 * grainBytes);
 });
 
 test("with ample space, partly overwritten chunks count as reclaimable but are not split", async () => {

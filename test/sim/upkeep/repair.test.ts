@@ -125,10 +125,10 @@ test("chunks written to a draining brick after its shard was scanned are moved t
   );
   // Record a copy on the draining brick in the map, as a gateway with stale state would.
   const late = extentsOf(cluster).find(({ key }) => held.has(key.toString("hex")))!;
-  const { branch, generation, grain, key, replica } = late;
+  const { branch, generation, grain, key, owner, replica } = late;
   const holders = [leaving];
   const { gcEpoch } = cluster.state;
-  const hints = [{ generation, grain, key, holders }];
+  const hints = [{ generation, grain, key, owner, holders }];
   const { promise, resolve } = Promise.withResolvers<void>();
   assert.ok(proposeHints(replica, { branch, hints }, gcEpoch, resolve));
   await cluster.world.complete(promise);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fragmentName } from "../../../brick/chunk/fragment.ts";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
 import { partsOf } from "../../../brick/map/table/stored-parts.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
@@ -181,7 +182,13 @@ test("a rehint may not crowd a brick or a failure domain, and entries in flight 
   const { key, holders } = extent;
   const free = [3, 4, 5].find((brick) => !holders.includes(brick))!;
   const hint = (index: number, brick: BrickNumber) => {
-    return { grain, generation, key: fragmentName(key, 2, index), holders: [brick] };
+    return {
+      grain,
+      generation,
+      key: fragmentName(key, 2, index),
+      owner: noOwner,
+      holders: [brick],
+    };
   };
   const fitCount = (...hints: ReturnType<typeof hint>[]) =>
     fittingHints(replica, state, branch, hints).length;
@@ -204,7 +211,15 @@ test("repair moves no fragment onto a brick that has got another one meanwhile",
   const entry = { branch, grain, generation } as never;
   const moves = [0, 1].map((index) => {
     const { key, holders } = partsOf(extent)[index]!;
-    const to = { key, chunkBytes: 512, sources: holders, targets: [free], kept: [], full: true };
+    const to = {
+      key,
+      owner: noOwner,
+      chunkBytes: 512,
+      sources: holders,
+      targets: [free],
+      kept: [],
+      full: true,
+    };
     return { entry, to };
   });
   const page = { replica, mayGoOn: () => true, noteProgress() {} } as never;

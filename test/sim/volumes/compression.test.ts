@@ -101,8 +101,10 @@ test("data that hardly shrink are tried once, and stay as and where they are", a
   const nodes = [...cluster.nodes.values()];
   const triedCount = nodes.reduce((sum, { coder }) => sum + coder.counters.grains, 0);
   assert.equal(triedCount, grainCount);
-  const releasedBytes = Math.max(...nodes.map(({ map }) => map.counters.releasedBytes));
-  assert.equal(releasedBytes, grainBytes, "only the grain that was overwritten is garbage");
+  const garbageBytes = Math.max(
+    ...nodes.map(({ store: { counters } }) => counters.releasedBytes + counters.unreleasedBytes),
+  );
+  assert.equal(garbageBytes, grainBytes, "only the grain that was overwritten is garbage");
 });
 
 test("a host that writes the very bytes of a compressed chunk reads them back", async () => {

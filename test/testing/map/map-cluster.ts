@@ -1,5 +1,6 @@
 import { strict as check } from "node:assert";
 import { chunkKey } from "../../../brick/chunk/key.ts";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import type {
   ClusterState,
   ShardRecord,
@@ -214,6 +215,7 @@ export class MapCluster {
       sectorCount,
       key: bytes === null ? null : chunkKey(bytes),
       part: null,
+      owner: noOwner,
       holders: [],
       inline: bytes === null ? null : [bytes],
       gcEpoch: 0,

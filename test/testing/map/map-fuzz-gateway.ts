@@ -1,5 +1,6 @@
 import { strict as check } from "node:assert";
 import { chunkKey } from "../../../brick/chunk/key.ts";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import { grainsPerShardRun, type Point } from "../../../brick/cluster/cluster-state.ts";
 import type { GroupPart } from "../../../brick/map/messages/group.ts";
 import { encodeMapGroup, mapGroupMessage } from "../../../brick/map/messages/group-messages.ts";
@@ -215,6 +216,7 @@ export class FuzzGateway {
       sectorCount: whole ? 0 : Math.min(length, sectorsPerGrain - firstSector),
       key,
       part,
+      owner: noOwner,
       holders: [],
       inline: bytes === null ? null : [bytes],
       gcEpoch: 0,
@@ -273,8 +275,8 @@ export class FuzzGateway {
   #part(grain: number, firstSector: number, sectorCount: number, isUnmap: boolean): GroupPart {
     const chunk = { chunkSector: 0, chunkSectors: sectorCount, isHandoff: false };
     const where = { grain, grainCount: 0 as const, firstSector, sectorCount, ...chunk };
-    if (isUnmap) return { ...where, key: null, holders: [] };
-    return { ...where, key: chunkKey(this.#bytes(1)), holders: [1, 2] };
+    if (isUnmap) return { ...where, key: null, owner: noOwner, holders: [] };
+    return { ...where, key: chunkKey(this.#bytes(1)), owner: noOwner, holders: [1, 2] };
   }
 
   /** Generates a write's data: usually unique, sometimes a duplicate of other writes. */

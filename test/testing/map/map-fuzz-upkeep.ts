@@ -1,5 +1,6 @@
 import { strict as check } from "node:assert";
 import { chunkKey } from "../../../brick/chunk/key.ts";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import { isPastBranch, ownBranch } from "../../../brick/cluster/branch-numbers.ts";
 import { Branches } from "../../../brick/cluster/branches.ts";
 import type { ClusterState, Point } from "../../../brick/cluster/cluster-state.ts";
@@ -71,7 +72,12 @@ export class FuzzUpkeep {
     const eagerly = { chunksMin: 2, wasteSectorsMin: 0 };
     const packed = this.#prng.chance(0.5) ? planPack(records[0] ?? [], sources, eagerly) : null;
     const chunks = (packed ?? [...sources.values()].flatMap(planSplit)).map((chunk, nth) => {
-      return { ...chunk, key: chunkKey(Buffer.from(`rewritten ${tag} ${nth}`)), holders: [1] };
+      return {
+        ...chunk,
+        key: chunkKey(Buffer.from(`rewritten ${tag} ${nth}`)),
+        owner: noOwner,
+        holders: [1],
+      };
     });
     for (const chunk of chunks) history.noteRewrite(chunk);
     await pauseFor(this.#platform.clock, this.#prng.pick([0, 2, 30]));

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { chunkKey } from "../../../brick/chunk/key.ts";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import {
   decodeLookupReply,
   decodeMapReply,
@@ -71,6 +72,7 @@ export class MapScene extends MapCluster {
       sectorCount,
       key,
       part: null,
+      owner: noOwner,
       holders: [],
       inline: bytes === null ? null : [bytes],
       gcEpoch: 0,

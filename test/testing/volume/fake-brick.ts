@@ -126,8 +126,8 @@ export class FakeBrick {
       reply(encodeSliceReply(results));
     });
     calls.serve(chunkMarkMessage, (_from, body, reply) => {
-      const { keys } = decodeChunkMark(body)!;
-      reply(encodeChunkHasReply(keys.map((key) => this.chunks.has(key.toString("hex")))));
+      const { chunks } = decodeChunkMark(body)!;
+      reply(encodeChunkHasReply(chunks.map(({ key }) => this.chunks.has(key.toString("hex")))));
     });
   }
 

@@ -1,6 +1,7 @@
 import { assert } from "../../../brick/assert.ts";
 import { cutChunk, fragmentName } from "../../../brick/chunk/fragment.ts";
 import { chunkKey } from "../../../brick/chunk/key.ts";
+import { noOwner } from "../../../brick/chunk/owner.ts";
 import { handoffBranch } from "../../../brick/cluster/branch-numbers.ts";
 import type {
   BrickStatus,
@@ -476,7 +477,9 @@ function extentsOf(sectors: (Sector | undefined)[]): Extent[] {
       extents[extents.length - 1] = { ...last, sectorCount: last.sectorCount + 1 };
     } else {
       const { keyDomain, ...chunk } = here;
-      extents.push(withKeyDomain({ firstSector: at, sectorCount: 1, ...chunk }, keyDomain));
+      extents.push(
+        withKeyDomain({ firstSector: at, sectorCount: 1, owner: noOwner, ...chunk }, keyDomain),
+      );
     }
   }
   return extents;

@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { noOwner } from "../../../chunk/owner.ts";
 import { newSegment } from "../../../log/segment.ts";
 import type { SegmentTable } from "../../../log/segment-table.ts";
 import type { Kv } from "../../../platform/platform.ts";
@@ -16,7 +17,7 @@ export const entryOf = (number: number): ChunkEntry => {
     offsetBytes: 4096 * number,
     lengthBytes: 4096,
     damaged: false,
-    shared: false,
+    owner: noOwner,
     gcEpoch: 0,
   };
 };
