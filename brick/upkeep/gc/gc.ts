@@ -46,6 +46,8 @@ const shortUrgency = 1 / 2;
  * after a few minutes, and a "no space" error is more useful to them.
  */
 const reclaimingMsMax = 60_000;
+/** Releases look up this many chunks at a time, so that those of hosts need not queue. */
+const releaseStepChunks = 128;
 /** Other bricks learn what clones have covered in steps of this share of the capacity. */
 const coveredStepShare = 1 / 1024;
 
@@ -337,13 +339,17 @@ export class Gc {
 
   async #release({ gcEpoch, chunks, garbageBytes }: ChunkReleases): Promise<void> {
     const { store, map } = this.#deps;
-    await store.chunks.load(chunks.map(({ key }) => key));
-    const { releasedBytes } = store.counters;
-    const keptBytes = store.marks.release(gcEpoch, chunks, pendingChunkNames(map.replicas()));
-    this.#released.add(this.#nowMs(), store.counters.releasedBytes - releasedBytes);
-    store.counters.unreleasedBytes += keptBytes + Math.max(0, garbageBytes);
-    const unsweptBytes = this.#ledger.unsweptBytes(this.#totals()) - keptBytes;
-    this.#withdrawnBytes += Math.max(0, Math.min(-garbageBytes, unsweptBytes));
+    const { counters } = store;
+    if (garbageBytes >= 0) counters.unreleasedBytes += garbageBytes;
+    else this.#withdrawnBytes += Math.min(-garbageBytes, this.#ledger.unsweptBytes(this.#totals()));
+    for (let from = 0; from < chunks.length; from += releaseStepChunks) {
+      const some = chunks.slice(from, from + releaseStepChunks);
+      await store.chunks.load(some.map(({ key }) => key));
+      const { releasedBytes } = counters;
+      const pinned = pendingChunkNames(map.replicas());
+      counters.unreleasedBytes += store.marks.release(gcEpoch, some, pinned);
+      this.#released.add(this.#nowMs(), counters.releasedBytes - releasedBytes);
+    }
     this.#demand.noteChanges();
   }
 

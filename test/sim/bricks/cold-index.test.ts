@@ -86,7 +86,9 @@ for (const kind of ["read", "write"] as const) {
         assert.equal(blocking, 0);
         // A write has a copy on each brick. A read may ask one for the map and one for the chunk.
         const reads = kind === "write" ? Math.max(...eachBrick) : eachBrick[0]! + eachBrick[1]!;
-        assert.ok(reads >= 1.5 && reads <= 2.5, `${reads} index reads for each command`);
+        // An overwrite also looks up the chunk that it releases, after its answer.
+        const expected = kind === "write" ? 3 : 2;
+        assert.ok(Math.abs(reads - expected) <= 0.5, `${reads} index reads for each command`);
       }
       assert.ok(deep.perSecond >= 4 * alone.perSecond, `${deep.perSecond}, ${alone.perSecond}`);
       const round = kind === "write" ? 1 : 0;

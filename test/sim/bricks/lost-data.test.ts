@@ -121,6 +121,8 @@ test("damage that was healed or that hit only garbage leaves the status ok", asy
   const cluster = await SimCluster.start({ healOptions });
   const [holder] = await writeGrain(cluster, 1, "healable");
   const holders = await writeGrain(cluster, 2, "garbage");
+  // The second write makes the chunk shared, so that it stays until a sweep.
+  await writeGrain(cluster, 2, "garbage");
   await writeGrain(cluster, 2, "newer");
   await rot(cluster, "healable", [holder!]);
   await cluster.run(10_000);
