@@ -118,14 +118,14 @@ test("a copy repeats its look-up if a source chunk was rewritten and collected m
   assert.equal(gateway.attached.ranges.heldCount, 0);
 });
 
-test("a copy does not repeat the look-up of source data that it may have overwritten", async () => {
+test("an overlapping copy of lost data reports the loss", async () => {
   const bench = makeBench(makeCluster(12), noCache);
   const { gateway, cluster } = bench;
   assert.deepEqual(await until(bench, gateway.write(0, [fillWith(1, 128)])), { ok: true });
   for (const { chunks } of cluster.bricks.values()) chunks.clear();
   const { mapLookups } = cluster;
   const copied = gateway.copyFrom(own(bench, 0), sectorBytes, grainBytes);
-  assert.equal(codeOf(await until(bench, copied)), "unavailable");
+  assert.equal(codeOf(await until(bench, copied)), "lost");
   assert.equal(cluster.mapLookups - mapLookups, 1);
 });
 
