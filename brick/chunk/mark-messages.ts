@@ -1,4 +1,5 @@
 import { assert } from "../assert.ts";
+import { readUint64, writeUint64 } from "../memory/uint64.ts";
 import { message, rawBytes } from "../rpc/message.ts";
 import { chunkHasMessage, chunkTimeoutMs } from "./chunk-messages.ts";
 import { type OwnedKey, ownedKeyBytes, readOwnedKey, writeOwnedKey } from "./owner.ts";
@@ -9,14 +10,14 @@ import { type OwnedKey, ownedKeyBytes, readOwnedKey, writeOwnedKey } from "./own
  *
  *     chunkMark:    version[1] = 1, source[1], chunk count[2] (1 to 1024), GC epoch[4]
  *     chunkRelease: version[1] = 1, zero[1], chunk count[2] (0 to 1024), GC epoch[4],
- *                   garbage bytes[8] (signed)
+ *                   garbage bytes[8], history bytes[8] (signed)
  *     then for each chunk: key[32], owner[8]
  *
  * Marks are answered with one bit for each chunk, and releases with an empty body.
  */
 const version = 1;
 const markHeaderBytes = 8;
-const releaseHeaderBytes = 16;
+const releaseHeaderBytes = 24;
 export const markKeysMax = 1024;
 
 /**
@@ -37,8 +38,10 @@ export interface ChunkReleases {
   readonly gcEpoch: number;
   /** Chunks that have left the map. Those without an owner only count as garbage. */
   readonly chunks: readonly OwnedKey[];
-  /** An estimate of further garbage on the brick. If negative, it takes back an earlier one. */
+  /** The bytes of further chunks on the brick that may be garbage. */
   readonly garbageBytes: number;
+  /** Overwritten bytes that snapshots or clones may still read. Negative when they are dropped. */
+  readonly historyBytes: number;
 }
 
 export function encodeChunkMark(marks: ChunkMarks): Buffer[] {
@@ -55,17 +58,20 @@ export function decodeChunkMark(body: Buffer): ChunkMarks | null {
   return source === undefined || !list?.chunks.length ? null : { ...list, source };
 }
 
-function encodeChunkRelease(releases: ChunkReleases): Buffer[] {
+export function encodeChunkRelease(releases: ChunkReleases): Buffer[] {
   const body = encodeList(releaseHeaderBytes, releases);
-  body.writeBigInt64BE(BigInt(releases.garbageBytes), markHeaderBytes);
+  body.writeBigInt64BE(BigInt(releases.historyBytes), writeUint64(body, releases.garbageBytes, 8));
   return [body];
 }
 
 function decodeChunkRelease(body: Buffer): ChunkReleases | null {
   const list = decodeList(releaseHeaderBytes, body);
   if (list === null || body[1] !== 0) return null;
-  const garbageBytes = Number(body.readBigInt64BE(markHeaderBytes));
-  return Number.isSafeInteger(garbageBytes) ? { ...list, garbageBytes } : null;
+  const bytes = {
+    garbageBytes: readUint64(body, 8),
+    historyBytes: Number(body.readBigInt64BE(16)),
+  };
+  return Object.values(bytes).every(Number.isSafeInteger) ? { ...list, ...bytes } : null;
 }
 
 type ChunkList = Pick<ChunkMarks, "gcEpoch" | "chunks">;

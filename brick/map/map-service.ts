@@ -291,6 +291,7 @@ export class MapService {
       },
       nowMs: () => clock.nowMs(),
       leaseValid: () => !this.#closed && clock.nowMs() < this.#leaseUntilMs,
+      stateVersion: () => this.#state?.version ?? 0,
       clusterTimeMs: () => this.#state?.clusterTimeMs ?? 0,
       gcEpoch: () => this.#state?.gcEpoch ?? 0,
       isDead: (branch) => this.#isDead(branch),

@@ -247,6 +247,7 @@ const stoppedEffects: ReplicaEffects = {
   spaceIn: refuse,
   hasChunk: refuse,
   protectChunk: refuse,
+  stateVersion: refuse,
   journal: refuse,
   isLogShort: refuse,
   abandonQueued: refuse,

@@ -1,4 +1,5 @@
 import type { OwnedKey } from "../chunk/owner.ts";
+import type { ClusterState } from "../cluster/cluster-state.ts";
 import type { ChunkPart } from "../map/table/grain.ts";
 import type { BrickNumber } from "../sizes.ts";
 
@@ -33,5 +34,7 @@ export interface Piece {
 
 /** A part of a chunk, as the source of a copy names it. */
 export interface ReferencedPart extends ChunkPart, OwnedKey {
+  /** A cluster state that the source's primary knew when it answered the look-up. */
+  readonly knownState?: ClusterState;
   readonly holders: readonly BrickNumber[];
 }

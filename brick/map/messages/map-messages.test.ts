@@ -48,6 +48,7 @@ const write: fc.Arbitrary<messages.MapWriteRequest> = fc
     return { ...whole, inline: [bytes.subarray(0, 100), bytes.subarray(100)] };
   });
 const lookup = fc.record({
+  stateVersionMin: exact,
   ...start,
   epoch: exact,
   firstGrain: usableGrain,
@@ -205,7 +206,7 @@ test("every address map message encodes to its golden bytes", () => {
   const common = { shard, view, branch, epoch };
   assert.equal(
     hex(encodeMapLookup({ ...common, firstGrain: grain, grainCount: 0x400, isHandoff: false })),
-    bytes(`01 00 ${head} 000000000607 000000000000000b 00000400 00000000`),
+    bytes(`01 00 ${head} 000000000607 000000000000000b 00000400 0000000000000000`),
   );
   assert.equal(
     hex(encodeMapFence({ ...common, generation })),

@@ -68,6 +68,8 @@ export interface MapLookupRequest {
    * forward to another shard. `grainCount`, the most returned, must then be `groupPartsMax`.
    */
   isHandoff: boolean;
+  /** A primary whose cluster state is older than this answers `not_now`. */
+  stateVersionMin?: number;
 }
 
 /** Identifies the gateway that sent a request by its attachment epoch. */
@@ -262,12 +264,12 @@ function isWriteRange(request: {
 }
 
 /**
- * The 40-byte encoding of a look-up request. Field sizes in bytes:
+ * The 44-byte encoding of a look-up request. Field sizes in bytes:
  *
  *     version[1] = 1, handoff[1], shard[2], view[8], branch[6], firstGrain[6], epoch[8],
- *     grainCount[4] (1..2^24), zero[4]
+ *     grainCount[4] (1..2^24), stateVersionMin[8]
  */
-const lookupBytes = 40;
+const lookupBytes = 44;
 
 export function encodeMapLookup(request: MapLookupRequest): Buffer[] {
   const { grainCount } = request;
@@ -278,14 +280,14 @@ export function encodeMapLookup(request: MapLookupRequest): Buffer[] {
   at = out.writeUIntBE(request.branch, at, 6);
   at = out.writeUIntBE(request.firstGrain, at, 6);
   at = writeUint64(out, request.epoch, at);
-  at = out.writeUInt32BE(grainCount, at) + 4;
+  at = out.writeUInt32BE(grainCount, at);
+  at = writeUint64(out, request.stateVersionMin ?? 0, at);
   assert(at === lookupBytes);
   return [out];
 }
 
 export function decodeMapLookup(body: Buffer): MapLookupRequest | null {
   if (body.length !== lookupBytes || body[0] !== version || body[1]! > 1) return null;
-  if (!isZeroAt(body, 36, 4)) return null;
   const request = {
     shard: body.readUInt16BE(2),
     view: readUint64(body, 4),
@@ -294,10 +296,13 @@ export function decodeMapLookup(body: Buffer): MapLookupRequest | null {
     epoch: readUint64(body, 24),
     grainCount: body.readUInt32BE(32),
     isHandoff: body[1] === 1,
+    stateVersionMin: readUint64(body, 36),
   };
   const { view, epoch, firstGrain, grainCount } = request;
   if (grainCount < 1 || grainCount > lookupGrainsMax) return null;
-  return areExact(view, epoch) && isScannable(firstGrain, grainCount) ? request : null;
+  return areExact(view, epoch, request.stateVersionMin) && isScannable(firstGrain, grainCount)
+    ? request
+    : null;
 }
 
 /**

@@ -20,6 +20,7 @@ export function recordsOfGrain(
   const { table, shard, metadata } = replica;
   const present = table.lookup(shard, metadata.incarnation, branch, grain, 1);
   const records: TableEntry[] = present.map((found) => ({ ...found, branch, generation: 0 }));
+  // Releases rely on this count: it changes with every record, and is saved with the table.
   if (!replica.mapped.has(pastBranch(branch))) return records;
   const key = { branch: pastBranch(branch), grain };
   const last = { ...key, generation: liveGeneration };

@@ -32,6 +32,7 @@ export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupRe
     return { status, view, generation, coveredCount: 0, grains: new Map() };
   };
   if (!isUpToDate(replica)) return refuse("not_now");
+  if (replica.effects.stateVersion() < (request.stateVersionMin ?? 0)) return refuse("not_now");
   const epoch = window?.epoch ?? 0;
   if (request.epoch < epoch) return refuse("fenced");
   if (request.epoch > epoch) return refuse("not_now");

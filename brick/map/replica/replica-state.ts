@@ -46,6 +46,7 @@ export interface ReplicaEffects {
   /** Whether this brick's lease is valid right now, so that its primaries may answer requests. */
   leaseValid(): boolean;
   boot(): number;
+  stateVersion(): number;
   clusterTimeMs(): number;
   gcEpoch(): number;
   /** Whether no volume writes to this branch (line of history) any more. This is permanent. */

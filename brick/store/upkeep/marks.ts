@@ -3,6 +3,7 @@ import { chunkKeyBytes } from "../../chunk/key.ts";
 import { noOwner, type OwnedKey } from "../../chunk/owner.ts";
 import { visitPairs } from "../../platform/kv-batch.ts";
 import type { Kv } from "../../platform/platform.ts";
+import { KiB } from "../../sizes.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, decodeChunkEntry, readChunkKey } from "../index/store-keys.ts";
 import { MarkFile, type MarkFileDeps, removeMarkFiles } from "./mark-file.ts";
@@ -11,7 +12,7 @@ import type { Protection } from "./protection.ts";
 
 /** The most missing chunks that are remembered. With more, all marks are looked up. */
 const lackingMax = 16_384;
-/** A round notes a release for each stored chunk, and so many more. Then its check may fail. */
+/** A round notes a release for each 4 KiB stored, and so many more. Then its check may fail. */
 const spareReleasesMax = 65_536;
 
 export interface MarksDeps extends MarkFileDeps {
@@ -69,6 +70,8 @@ type Visit = (key: Buffer, stored: ChunkEntry) => void;
 export class Marks {
   /** False after a restart, until the next epoch: all marks are looked up (`mayKeepMarks`). */
   mayKeep = true;
+  /** Called with the `keyName` of each damaged chunk that a release drops. */
+  onDamagedReleased: (name: string) => void = () => {};
   readonly #deps: MarksDeps;
   #current: Round | null = null;
   /** The round before, whose sweep may run beside the current round's marking. */
@@ -227,6 +230,7 @@ export class Marks {
         continue;
       }
       index.remove(name, entry);
+      if (entry.damaged) this.onDamagedReleased(name);
       counters.releasedChunks += 1;
       counters.releasedBytes += entry.lengthBytes;
       if (round !== null) this.#noteRelease(round, chunk);
@@ -238,7 +242,7 @@ export class Marks {
 
   /** The chunk may have a mark, or get one, and the check must not miss it. */
   #noteRelease(round: Round, chunk: OwnedKey): void {
-    const isFull = round.releaseCount >= this.#deps.index.count + spareReleasesMax;
+    const isFull = round.releaseCount >= this.#deps.index.bytes / (4 * KiB) + spareReleasesMax;
     if (round.stage === "checked" || !round.file.hasRoom || isFull) return;
     round.file.add(chunk, markKind.released);
     round.releaseCount += 1;

@@ -22,6 +22,8 @@ export class GarbageLedger {
   /** Overwritten bytes that, as of the last sweep, were freed or found to be still in use. */
   #settledBytes = 0;
   #sweptBytes = 0;
+  /** The part of the unswept bytes that snapshots or clones may still read. */
+  #historyBytes = 0;
   /** For each recent GC epoch, the total of overwritten and unmapped bytes when it began. */
   readonly #releasedBefore = new Map<number, number>();
   #epoch = 0;
@@ -52,6 +54,14 @@ export class GarbageLedger {
     this.lastSweptBytes = totals.sweptBytes - this.#sweptBytes;
     this.#sweptBytes = totals.sweptBytes;
     this.#sweepMs = sweepMs;
+    this.#historyBytes = Math.min(this.#historyBytes, this.unsweptBytes(totals));
+  }
+
+  /** See `ChunkReleases.historyBytes`. History that is dropped needs no sweep any more. */
+  noteHistory(bytes: number): void {
+    const moreBytes = Math.max(bytes, -this.#historyBytes);
+    this.#historyBytes += moreBytes;
+    if (moreBytes < 0) this.#settledBytes -= moreBytes;
   }
 
   unsweptBytes({ releasedBytes, sweptBytes }: GarbageTotals): number {

@@ -6,7 +6,7 @@ import {
   decodeChunkMark,
 } from "../../chunk/mark-messages.ts";
 import type { SpacePressure } from "../../cluster/brick-reports.ts";
-import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { markPassOf, mayGetReleases, mayKeepMarks } from "../../cluster/epochs.ts";
 import { slackOf, splitSlackMax } from "../../cluster/placement/slack.ts";
 import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
@@ -86,8 +86,8 @@ export class Gc {
   readonly #releaser: Releaser;
   /** About as many bytes as were released lately are on their way to being released. */
   readonly #released = new Throughput(3 * releaseDelayMs);
-  /** The estimated garbage that primaries have taken back. */
-  #withdrawnBytes = 0;
+  /** The garbage that this brick had reported before it restarted. */
+  #inheritedBytes = 0;
   /** `MapCounters.coveredBytes` when it was last seen, and when it was last told to others. */
   readonly #covered = { seenBytes: 0, toldBytes: 0 };
   readonly #demand: EpochDemand;
@@ -169,6 +169,9 @@ export class Gc {
     const { store, self } = this.#deps;
     store.protection.advanceTo(state.gcEpoch);
     store.marks.mayKeep = mayKeepMarks(state, self, store.superblock.boot);
+    const own = brickOf(state, self);
+    if (own?.pressure && own.boot < store.superblock.boot)
+      this.#inheritedBytes = own.pressure.releasedBytes;
     this.#ledger.onState(state, this.#totals(), this.#nowMs());
     const release = this.#seen && releaseBetween(this.#seen, state);
     const isNewPass = this.#seen === null || markPassOf(this.#seen) !== markPassOf(state);
@@ -242,8 +245,8 @@ export class Gc {
   #totals(): GarbageTotals {
     const { unreleasedBytes, sweptBytes } = this.#deps.store.counters;
     return {
-      releasedBytes: unreleasedBytes,
-      sweptBytes: sweptBytes + this.#withdrawnBytes,
+      releasedBytes: this.#inheritedBytes + unreleasedBytes,
+      sweptBytes,
     };
   }
 
@@ -337,11 +340,11 @@ export class Gc {
     });
   }
 
-  async #release({ gcEpoch, chunks, garbageBytes }: ChunkReleases): Promise<void> {
+  async #release({ gcEpoch, chunks, garbageBytes, historyBytes }: ChunkReleases): Promise<void> {
     const { store, map } = this.#deps;
     const { counters } = store;
-    if (garbageBytes >= 0) counters.unreleasedBytes += garbageBytes;
-    else this.#withdrawnBytes += Math.min(-garbageBytes, this.#ledger.unsweptBytes(this.#totals()));
+    counters.unreleasedBytes += garbageBytes + Math.max(0, historyBytes);
+    this.#ledger.noteHistory(historyBytes);
     for (let from = 0; from < chunks.length; from += releaseStepChunks) {
       const some = chunks.slice(from, from + releaseStepChunks);
       await store.chunks.load(some.map(({ key }) => key));
@@ -361,7 +364,7 @@ export class Gc {
     if (coveredBytes > covered.seenBytes) this.#demand.noteLeftovers();
     covered.seenBytes = coveredBytes;
     if (coveredBytes - covered.toldBytes <= coveredStepShare * store.gauge.capacity.bytes) return;
-    this.#releaser.spreadGarbage(coveredBytes - covered.toldBytes);
+    this.#releaser.spreadCovered(coveredBytes - covered.toldBytes);
     covered.toldBytes = coveredBytes;
   }
 

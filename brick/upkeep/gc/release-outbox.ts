@@ -17,6 +17,7 @@ interface Release extends OwnedKey {
 interface Queue {
   readonly releases: Release[];
   garbageBytes: number;
+  historyBytes: number;
   isInFlight: boolean;
 }
 
@@ -57,6 +58,11 @@ export class ReleaseOutbox {
     this.#queueOf(brick).garbageBytes += bytes;
   }
 
+  /** See `ChunkReleases.historyBytes`. */
+  addHistory(brick: BrickNumber, bytes: number): void {
+    this.#queueOf(brick).historyBytes += bytes;
+  }
+
   flush(): void {
     for (const [brick, queue] of this.#queues) if (!queue.isInFlight) void this.#send(brick, queue);
   }
@@ -64,7 +70,7 @@ export class ReleaseOutbox {
   #queueOf(brick: BrickNumber): Queue {
     let queue = this.#queues.get(brick);
     if (queue === undefined) {
-      queue = { releases: [], garbageBytes: 0, isInFlight: false };
+      queue = { releases: [], garbageBytes: 0, historyBytes: 0, isInFlight: false };
       this.#queues.set(brick, queue);
     }
     return queue;
@@ -73,24 +79,31 @@ export class ReleaseOutbox {
   async #send(brick: BrickNumber, queue: Queue): Promise<void> {
     queue.isInFlight = true;
     do {
-      const { garbageBytes } = queue;
+      const { garbageBytes, historyBytes } = queue;
       const releases = queue.releases.splice(0, markKeysMax);
       this.#queuedCount -= releases.length;
-      if (await this.#deliver(brick, releases, garbageBytes)) queue.garbageBytes -= garbageBytes;
-      else for (const { lengthBytes } of releases) queue.garbageBytes += lengthBytes;
+      if (await this.#deliver(brick, releases, { garbageBytes, historyBytes })) {
+        queue.garbageBytes -= garbageBytes;
+        queue.historyBytes -= historyBytes;
+      } else for (const { lengthBytes } of releases) queue.garbageBytes += lengthBytes;
     } while (queue.releases.length > 0);
     queue.isInFlight = false;
-    if (queue.garbageBytes === 0 || isGone(this.#deps.state(), brick)) this.#queues.delete(brick);
+    const isTold = queue.garbageBytes === 0 && queue.historyBytes === 0;
+    if (isTold || isGone(this.#deps.state(), brick)) this.#queues.delete(brick);
   }
 
-  async #deliver(brick: BrickNumber, releases: readonly Release[], garbageBytes: number) {
+  async #deliver(
+    brick: BrickNumber,
+    releases: readonly Release[],
+    bytes: Pick<Queue, "garbageBytes" | "historyBytes">,
+  ) {
     const state = this.#deps.state();
     if (!isReachable(brickOf(state, brick))) return false;
     const chunks = mayGetReleases(state, brick)
       ? releases
       : releases.map(({ key }) => ({ key, owner: noOwner }));
     const gcEpoch = state.gc.marked < state.gcEpoch ? state.gcEpoch : 0;
-    const request = { gcEpoch, chunks, garbageBytes };
+    const request = { gcEpoch, chunks, ...bytes };
     return (await this.#deps.calls.request(brick, chunkReleaseMessage, request)) !== null;
   }
 }

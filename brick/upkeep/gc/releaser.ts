@@ -69,12 +69,12 @@ export class Releaser {
     deps.map.onReplaced = (replica, record) => this.#noteReplaced(replica, record);
   }
 
-  /** Reports garbage whose holders are unknown, assuming that it is spread like the data. */
-  spreadGarbage(bytes: number): void {
+  /** Reports what clones have covered. Its holders are unknown, so it is spread like the data. */
+  spreadCovered(bytes: number): void {
     const bricks = Object.values(this.#deps.state().bricks);
     const usedBytes = bricks.reduce((sum, brick) => sum + brick.usedBytes + 1, 0);
     for (const brick of bricks) {
-      this.#outbox.addGarbage(brick.number, Math.ceil((bytes * (brick.usedBytes + 1)) / usedBytes));
+      this.#outbox.addHistory(brick.number, Math.ceil((bytes * (brick.usedBytes + 1)) / usedBytes));
     }
     this.#wake();
   }
@@ -96,7 +96,8 @@ export class Releaser {
       if (extents.some(({ firstSector }) => firstSector === extent.firstSector)) continue;
       // The snapshot may soon expire, so its data count as garbage until a sweep has spared them.
       // A trim must not seem to free space, and counts only enough for a round to come.
-      this.#countGarbage(extent, cause === "unmap" ? 1 : partBytesOf(extent));
+      const bytes = cause === "unmap" ? 1 : partBytesOf(extent);
+      for (const brick of extent.holders) if (brick !== 0) this.#outbox.addHistory(brick, bytes);
     }
     if (this.#waitingCount >= waitingMax) {
       for (const extent of extents) this.#countGarbage(extent);
@@ -159,12 +160,13 @@ export class Releaser {
       for (const brick of holders) {
         if (others.some((part) => part.holders.includes(brick))) continue;
         this.#outbox.add(brick, release);
-        if (isCounted) this.#outbox.addGarbage(brick, -lengthBytes);
+        if (isCounted) this.#outbox.addHistory(brick, -lengthBytes);
       }
     }
   }
 
-  #countGarbage(extent: Extent, bytes = partBytesOf(extent)): void {
+  #countGarbage(extent: Extent): void {
+    const bytes = partBytesOf(extent);
     for (const brick of extent.holders) if (brick !== 0) this.#outbox.addGarbage(brick, bytes);
   }
 }

@@ -64,6 +64,7 @@ export class Heal {
     this.#scrubbing = workers.add("scrub", () => this.#scrub());
     this.#healing = workers.add("heal", () => this.#healNext(), null);
     store.chunks.onDamaged = (key) => this.noteDamaged(key);
+    store.marks.onDamagedReleased = (name) => this.#queue.delete(name);
     for (const key of store.damagedAtOpen) this.noteDamaged(key);
     calls.serve(chunkHealMessage, (_from, body) => {
       for (const key of decodeChunkHeal(body) ?? []) this.noteDamaged(key);
@@ -127,6 +128,7 @@ export class Heal {
     const rebuilt = await fetchFragment(calls, key, up);
     if (this.#healing.isStopped) return 0;
     if (rebuilt !== null) return this.#replace(key, rebuilt);
+    if (!this.#queue.has(keyName(key))) return 0;
     if (isAnyBrickDown) return "later";
     // The read error may have been transient, so try the local copy once more.
     this.#storing = store.chunks.recheck(key);

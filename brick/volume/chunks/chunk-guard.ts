@@ -1,17 +1,19 @@
 import { decodeChunkHasReply } from "../../chunk/chunk-messages.ts";
 import { chunkMarkMessage, encodeChunkMark } from "../../chunk/mark-messages.ts";
-import { noOwner, type Owner } from "../../chunk/owner.ts";
-import { isReachable } from "../../cluster/cluster-state.ts";
-import { holdersMax } from "../../map/table/grain.ts";
-import type { HeldChunk } from "../../map/table/stored-parts.ts";
+import { noOwner } from "../../chunk/owner.ts";
+import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { type ChunkPart, holdersMax } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import type { ReferencedPart } from "../piece.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 
 /** The retry delay when a brick did not answer or no brick has the chunk. */
 const retryMs = 100;
 
+export type GuardedSource = Omit<ReferencedPart, keyof ChunkPart>;
+
 export interface Guarded {
-  /** Bricks that confirmed their copy, and those that are down if they `needNoClaim`. */
+  /** Bricks that confirmed their copy, and each that is down and `needsNoClaim`. */
   readonly holders: readonly BrickNumber[];
   /** The GC epoch from which the chunk is protected. It began before any brick was asked. */
   readonly gcEpoch: number;
@@ -26,10 +28,11 @@ export interface Guarded {
  */
 export function guardChunk(
   context: ChunkContext,
-  { key, owner, holders }: HeldChunk,
+  source: GuardedSource,
   done: (guarded: Guarded) => void,
   missed: () => boolean = () => false,
 ): { abandon(): void } {
+  const { key, holders } = source;
   const { gcEpoch } = context.state();
   const body = encodeChunkMark({ gcEpoch, source: "other", chunks: [{ key, owner: noOwner }] });
   const answers = new Map<BrickNumber, boolean>();
@@ -67,7 +70,7 @@ export function guardChunk(
       return;
     }
     ended = true;
-    const listed = needNoClaim({ owner }) ? [...having, ...away] : having;
+    const listed = [...having, ...away.filter((at) => needsNoClaim(context.state(), source, at))];
     done({ holders: listed.slice(0, holdersMax), gcEpoch });
   };
   const ask = (brick: BrickNumber) => {
@@ -113,9 +116,15 @@ export function guardChunk(
 }
 
 /**
- * Whether a copy may list the source's holders that are down. They do not sweep, but they would
- * obey a release of the source's owner.
+ * Whether a copy may list this holder, which is down. It does not sweep, but it would obey a
+ * release of the source's owner. A primary that knows of the absence sends none
+ * (`mayGetReleases`).
  */
-export function needNoClaim({ owner }: { readonly owner: Owner }): boolean {
-  return owner === noOwner;
+function needsNoClaim(state: ClusterState, source: GuardedSource, brick: BrickNumber): boolean {
+  const { owner, knownState } = source;
+  if (owner === noOwner) return true;
+  return (
+    knownState !== undefined &&
+    brickOf(knownState, brick)?.absences === brickOf(state, brick)?.absences
+  );
 }

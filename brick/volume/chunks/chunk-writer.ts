@@ -6,6 +6,7 @@ import {
   putStatus,
 } from "../../chunk/chunk-messages.ts";
 import type { ChunkOrigin, PutPurpose } from "../../chunk/key.ts";
+import { chunkReleaseMessage, encodeChunkRelease } from "../../chunk/mark-messages.ts";
 import type { OwnedKey, Owner } from "../../chunk/owner.ts";
 import {
   chunkPutsMessage,
@@ -23,14 +24,13 @@ import {
   writePlacement,
 } from "../../cluster/placement/placement.ts";
 import { copiesNeeded, missingPin, writingCount } from "../../cluster/placement/redundancy.ts";
-import type { HeldChunk } from "../../map/table/stored-parts.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
-import { type Guarded, guardChunk } from "./chunk-guard.ts";
+import { type Guarded, type GuardedSource, guardChunk } from "./chunk-guard.ts";
 import { LocalCopyPolicy } from "./local-copy-policy.ts";
 import { StoreWindow } from "./store-window.ts";
 
@@ -217,7 +217,11 @@ export class ChunkWriter {
   }
 
   /** Protects an existing chunk before a new reference to it is made (see `guardChunk`). */
-  guard(source: HeldChunk, done: (guarded: Guarded) => void, missed?: () => boolean): StoreHandle {
+  guard(
+    source: GuardedSource,
+    done: (guarded: Guarded) => void,
+    missed?: () => boolean,
+  ): StoreHandle {
     return guardChunk(this.#context, source, done, missed);
   }
 
@@ -426,9 +430,15 @@ export class ChunkWriter {
     if (!inTime) health.timedOut(brick, nowMs);
     else if (!this.#mayHoldBack(brick)) health.answered(brick, nowMs - sinceMs);
     const fit = statuses?.length === puts.length ? statuses : null;
+    let garbageBytes = 0;
     for (const [at, { storing, asked }] of puts.entries()) {
-      if (storing.ended) continue;
-      this.#handleStatus(storing, asked, inTime, fit === null ? null : fit[at]!);
+      if (!storing.ended) this.#handleStatus(storing, asked, inTime, fit?.[at] ?? null);
+      else if (fit?.[at] === putStatus.stored) garbageBytes += storing.lengthBytes;
+    }
+    if (garbageBytes > 0) {
+      // The map will not list these late copies, so no release would ever reach them.
+      const body = encodeChunkRelease({ gcEpoch: 0, chunks: [], garbageBytes, historyBytes: 0 });
+      this.#context.calls.tell(brick, chunkReleaseMessage, body);
     }
     this.#beginWaiting();
   }

@@ -1,16 +1,10 @@
-import {
-  brickOf,
-  isReachable,
-  type VolumeRecord,
-  volumeByUuid,
-} from "../../cluster/cluster-state.ts";
+import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { copiesNeeded, missingPin } from "../../cluster/placement/redundancy.ts";
 import { mayBeConverted } from "../../cluster/volume-codes.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import { needNoClaim } from "../chunks/chunk-guard.ts";
 import { type FetchOutcome, lossName } from "../chunks/fetch-outcome.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
@@ -51,7 +45,7 @@ const retryEveryMs = 100;
  * - from or to an encrypted volume, because ciphertext is bound to its address;
  * - from coded or compressed chunks, because only a primary's own rewrite may name those;
  * - where the ranges overlap, because one piece would release the source of another;
- * - where fewer copies of a chunk can be claimed than a write to the target must make;
+ * - where a chunk has fewer copies than a write to the target must make;
  * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data;
  * - where a mirror streams the target's writes, because the other site has none of these chunks.
  */
@@ -74,10 +68,7 @@ export class CopyCarrier {
     const chunks = [...found.values()].flat().filter(hasChunk);
     if (!chunks.every(isAsWritten)) return true;
     const state = this.#attached.state();
-    const copiesOf = (chunk: Extent) =>
-      chunk.holders.filter((at) =>
-        needNoClaim(chunk) ? !isGone(state, at) : isReachable(brickOf(state, at)),
-      ).length;
+    const copiesOf = ({ holders }: Extent) => holders.filter((at) => !isGone(state, at)).length;
     if (chunks.some((chunk) => copiesOf(chunk) < copiesNeeded(state, record))) return true;
     return chunks.some(({ holders }) => missingPin(state, record, holders) !== null);
   }

@@ -1,4 +1,9 @@
-import { shardOf, type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  shardOf,
+  type VolumeRecord,
+  volumeByUuid,
+} from "../../cluster/cluster-state.ts";
 import { isClosedToHosts } from "../../cluster/records/mirrors.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import { grainBytes, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
@@ -24,6 +29,10 @@ export class OwnLookup implements CopyLookup {
   /** Never refuses: write access was already checked, and it implies read access. */
   refusal(): VolumeFault | null {
     return null;
+  }
+
+  state(): ClusterState {
+    return this.#attached.state();
   }
 
   lookUp(
@@ -54,7 +63,11 @@ export class OwnLookup implements CopyLookup {
       };
       for (const grain of lacking) restoring!.bring(grain, wanted, arrived);
     };
-    this.#attached.linkOf(firstGrain).lookup(new Lookup(firstGrain, grainCount, wanted, answered));
+    this.#attached.linkOf(firstGrain).lookup(
+      new Lookup(firstGrain, grainCount, wanted, answered, {
+        stateVersionMin: this.state().version,
+      }),
+    );
   }
 
   end(): void {}
@@ -93,6 +106,10 @@ export class ForeignLookup implements CopyLookup {
     if (isClosedToHosts(this.#attached.state(), uuid)) return { code: "not_primary" };
     const unit = units[uuid];
     return unit === undefined ? null : sourceRefusal(unit, this.#command.task);
+  }
+
+  state(): ClusterState {
+    return this.#attached.state();
   }
 
   lookUp(
@@ -141,7 +158,11 @@ export class ForeignLookup implements CopyLookup {
       if (reply !== null && !this.#isBehindOpenCut(reply.generation)) done(reply);
       else this.#attached.platform.clock.after(againMs, again);
     };
-    this.#linkOf(firstGrain).lookup(new Lookup(firstGrain, grainCount, wanted, answered));
+    this.#linkOf(firstGrain).lookup(
+      new Lookup(firstGrain, grainCount, wanted, answered, {
+        stateVersionMin: this.state().version,
+      }),
+    );
   }
 
   end(): void {

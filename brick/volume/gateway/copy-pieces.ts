@@ -1,4 +1,4 @@
-import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
+import { type ClusterState, grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
@@ -16,6 +16,8 @@ const stepGrainsMax = 64;
 export interface CopyLookup {
   /** The reason why the source may not be read now, or null if it may. */
   refusal(): VolumeFault | null;
+  /** The present cluster state. Later look-ups are answered only by primaries that know it. */
+  state(): ClusterState;
   /** Looks up consecutive grains of one shard. The reply may cover only a prefix of them. */
   lookUp(
     firstGrain: number,
@@ -103,6 +105,7 @@ export class CopyPieces implements PieceSource {
     const firstGrain = Math.floor(fromBytes / grainBytes);
     const endGrain = Math.ceil((fromBytes + lengthBytes) / grainBytes);
     const found = new Map<number, readonly Extent[]>();
+    const knownState = this.#lookup.state();
     const wanted = () => !this.#abandoned;
     const look = (grain: number): void => {
       this.#lookup.lookUp(grain, endGrain - grain, wanted, (reply) => {
@@ -113,7 +116,7 @@ export class CopyPieces implements PieceSource {
         const next = grain + reply.coveredCount;
         if (next < endGrain) look(next);
         else if (!part.mustCarry && !this.#carrier.isNeededFor(found))
-          ready(this.#pieces(fromBytes, lengthBytes, found));
+          ready(this.#pieces(fromBytes, lengthBytes, found, knownState));
         else {
           const toBytes = this.#toBytes + fromBytes - this.#fromBytes;
           const again = () => this.#lookUpStep(part, ready, failed);
@@ -155,6 +158,7 @@ export class CopyPieces implements PieceSource {
     fromBytes: number,
     lengthBytes: number,
     found: ReadonlyMap<number, readonly Extent[]>,
+    knownState: ClusterState,
   ): Piece[] {
     const shiftBytes = this.#toBytes - this.#fromBytes;
     const endBytes = fromBytes + lengthBytes;
@@ -172,7 +176,7 @@ export class CopyPieces implements PieceSource {
         unmapTo(from);
         const { key, owner, holders, chunkSectors } = extent;
         const chunkSector = extent.chunkSector + (from - start) / sectorBytes;
-        const part = { key, owner, holders, chunkSector, chunkSectors };
+        const part = { key, owner, holders, chunkSector, chunkSectors, knownState };
         pieces.push(...splitReference(from + shiftBytes, to - from, part));
         at = to;
       }

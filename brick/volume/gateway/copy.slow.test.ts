@@ -126,7 +126,7 @@ test("an overlapping copy of lost data reports the loss", async () => {
   const { mapLookups } = cluster;
   const copied = gateway.copyFrom(own(bench, 0), sectorBytes, grainBytes);
   assert.equal(codeOf(await until(bench, copied)), "lost");
-  assert.equal(cluster.mapLookups - mapLookups, 1);
+  assert.equal(cluster.mapLookups - mapLookups, 2, "the second look-up confirms it");
 });
 
 test("a copy whose source chunk is on no brick fails after a bounded number of look-ups", async () => {

@@ -171,7 +171,7 @@ export class CrossShardWrites {
       this.#clear.add(shard);
       this.#wake(shard);
     };
-    link.lookup(new Lookup(0, groupPartsMax, wanted, done, true));
+    link.lookup(new Lookup(0, groupPartsMax, wanted, done, { isHandoff: true }));
   }
 
   #wake(shard: number): void {

@@ -16,8 +16,8 @@ import type { HeldRange } from "./range-lock.ts";
 import type { Access } from "./unit-check.ts";
 
 /**
- * How many times a copy looks up its source again because a chunk is on no brick. After that it
- * waits for the chunk until its deadline.
+ * How many times a copy looks up its source again because too few bricks have a chunk. The last
+ * time it reads the data.
  */
 export const renewalsMax = 8;
 

@@ -121,7 +121,7 @@ export class ReadAhead {
     this.#chunks.add(ahead);
     this.#bytes += lengthBytes;
     stats.aheadBytes += lengthBytes;
-    reader.fetch(extent, (outcome) => this.#fetched(ahead, outcome));
+    reader.fetch(extent, (outcome) => this.#fetched(ahead, outcome), true);
     return true;
   }
 

@@ -118,6 +118,8 @@ export class Lookup {
   readonly done: (reply: MapLookupReply | null) => void;
   /** True to look up unfinished cross-shard writes that this shard holds for another one. */
   readonly isHandoff: boolean;
+  /** See `MapLookupRequest`. */
+  readonly stateVersionMin: number;
   attempt = 0;
   finished = false;
 
@@ -126,8 +128,9 @@ export class Lookup {
     grainCount: number,
     wanted: () => boolean,
     done: (reply: MapLookupReply | null) => void,
-    isHandoff = false,
+    { isHandoff = false, stateVersionMin = 0 } = {},
   ) {
+    this.stateVersionMin = stateVersionMin;
     this.isHandoff = isHandoff;
     this.firstGrain = firstGrain;
     this.grainCount = grainCount;
@@ -439,6 +442,7 @@ export class ShardLink {
       firstGrain,
       grainCount,
       isHandoff,
+      stateVersionMin: lookup.stateVersionMin,
     });
     const attempt = (lookup.attempt += 1);
     const again = () => {

@@ -4,7 +4,7 @@ import { type Extent, plainKeyOf } from "../../map/table/grain.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
-import { lossName } from "../chunks/fetch-outcome.ts";
+import { type FetchOutcome, lossName } from "../chunks/fetch-outcome.ts";
 import { assemble } from "../gateway/read-parts.ts";
 
 /** A chunk's data in pooled memory, which is reused after `release`. */
@@ -48,8 +48,9 @@ export class GrainChunks {
     grain: number,
     extents: readonly Extent[],
     cipher: VolumeCipher | null,
+    mayBeReleased = false,
   ): Promise<GrainRead> {
-    const found = await Promise.all(extents.map((extent) => this.#borrow(extent)));
+    const found = await Promise.all(extents.map((extent) => this.#borrow(extent, mayBeReleased)));
     const chunks = found.filter((chunk) => chunk.ok);
     try {
       const missing = found.find((chunk) => !chunk.ok);
@@ -65,7 +66,7 @@ export class GrainChunks {
     }
   }
 
-  #borrow(extent: Extent): Promise<BorrowedChunk | MissingChunk> {
+  #borrow(extent: Extent, mayBeReleased: boolean): Promise<BorrowedChunk | MissingChunk> {
     const cached = this.#chunks.get(plainKeyOf(extent));
     if (cached !== undefined) {
       const release = () => {
@@ -75,7 +76,7 @@ export class GrainChunks {
     }
     this.#flushSoon();
     return new Promise((resolve) => {
-      this.#reader.fetch(extent, (outcome) => {
+      const done = (outcome: FetchOutcome) => {
         if (!outcome.ok) {
           resolve({ ...outcome, name: lossName(extent) });
           return;
@@ -83,7 +84,8 @@ export class GrainChunks {
         const { bytes, memory } = outcome;
         memory?.hold();
         resolve({ ok: true, bytes, release: () => memory?.release() });
-      });
+      };
+      this.#reader.fetch(extent, done, mayBeReleased);
     });
   }
 

@@ -211,7 +211,7 @@ export class SnapshotReader implements SnapshotSource {
     const skipped = new Set<string>();
     const isSkipped = (extent: Extent) => skipped.size > 0 && skipped.has(lossName(extent));
     let found = extents;
-    let read = await this.#grains.read(grain, found, cipher);
+    let read = await this.#grains.read(grain, found, cipher, true);
     while (!read.ok) {
       if (read.fault === "lost" && lostName === read.name) {
         // This brick's cluster state may not show yet that the snapshot is deleted.

@@ -81,7 +81,9 @@ export function pendingRestore(
   const isChecking = all.some(({ code }) => code === "data_in_doubt");
   if (job === undefined && seen.isDamaged && isChecking) return { job };
   const wanted = job === undefined ? "data_lost" : "restore_damaged";
-  const lack = all.find(({ code, subject }) => code === wanted && subject === `volume ${name}`);
+  const lack = problems.find(
+    ({ code, subject }) => code === wanted && subject === `volume ${name}`,
+  );
   if (lack === undefined) return job === undefined ? null : { job };
   showProgress(null);
   throw new CommandError(exitCode.unhealthy, `${lack.what}; ${lack.advice}`);
