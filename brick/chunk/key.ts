@@ -24,7 +24,7 @@ export function keyEquals(a: Buffer, b: Buffer): boolean {
   return a.equals(b);
 }
 
-/** The volume address a chunk was written to. Stored with it, so a lost map could be rebuilt. */
+/** The volume address a chunk was written to. It guides the choice of a slot, and is logged. */
 export interface ChunkOrigin {
   branch: number;
   grain: number;

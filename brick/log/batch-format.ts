@@ -33,7 +33,7 @@ import { readUint64, writeUint64 } from "../memory/uint64.ts";
  *   at  field
  *    0  magic[4] = "ENDr"
  *    4  version[1] = 1
- *    5  type[1]                    1 chunk, 2 map, 3 seal
+ *    5  type[1]                    1 chunk, 2 map, 3 seal, 4 slots
  *    6  flags[1]                   1: the body holds a chunk
  *    7  zero[1]
  *    8  log position of its batch[8]
@@ -65,7 +65,7 @@ const recordMagic = 0x454e4472;
 const formatVersion = 1;
 const flagChunk = 1;
 
-export const recordType = { chunk: 1, map: 2, seal: 3 } as const;
+export const recordType = { chunk: 1, map: 2, seal: 3, slots: 4 } as const;
 
 /** The chunk inside a record's body. */
 export interface RecordChunk {

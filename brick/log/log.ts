@@ -25,6 +25,10 @@ export interface LogRecord extends BatchRecord {
   readonly stream: number;
   /** True if no host waits for the record, as with a copy made by repair. */
   readonly isBackground?: boolean;
+  /** True if the record is part of work that frees space. */
+  readonly isUpkeep?: boolean;
+  /** A write elsewhere that is part of the record. The commit ends only once that is durable. */
+  readonly alongside?: Promise<void>;
   /**
    * Called once, with the record's location when it is durable, or with null if it was refused.
    * Records complete in append order, except that control records (needed for failover) may
@@ -54,6 +58,7 @@ export interface LogCounters {
   flushes: number;
   records: number;
   bodyBytes: number;
+  /** With the slots that the records name, since a replay reads those too. */
   writtenBytes: number;
   refused: number;
 }
@@ -287,6 +292,7 @@ export class Log {
       await file.write(offsetBytes, batch.buffers);
       await file.sync();
     });
+    for (const { alongside } of written) if (alongside !== undefined) await alongside;
     const flushMs = this.#platform.clock.nowMs() - startMs;
     this.flushLatency.observe(flushMs);
     if (flushMs >= slowFlushMs) this.#platform.trace("disk.slow", { flushMs });

@@ -10,16 +10,17 @@ const comparedFilesMax = 512;
 /** Reads from this length on bypass the page cache, since caching costs more than reading. */
 const passingBytesMin = 32 * KiB;
 
-export function segmentPath(segment: number): string {
-  return `${logFolder}/segment-${String(segment).padStart(8, "0")}`;
+/** A file's name says whether it holds slots, so that this is known without the index. */
+export function segmentPath(segment: number, hasSlots = false): string {
+  return `${logFolder}/${hasSlots ? "slots" : "segment"}-${String(segment).padStart(8, "0")}`;
 }
 
-/** The segment number in a file name, or null. */
+/** The segment number in a file name of either kind, or null. */
 export function segmentOfName(name: string): number | null {
-  const match = /^segment-(\d{8,10})$/.exec(name);
+  const match = /^(segment|slots)-(\d{8,10})$/.exec(name);
   if (match === null) return null;
-  const segment = Number(match[1]);
-  return segmentPath(segment) === `${logFolder}/${name}` ? segment : null;
+  const segment = Number(match[2]);
+  return segmentPath(segment, match[1] === "slots") === `${logFolder}/${name}` ? segment : null;
 }
 
 interface OpenFile {
@@ -44,6 +45,9 @@ interface UseOptions {
  * cache or with direct I/O. While it is being written, it is open in only one mode, because mixing
  * them could conflict. Afterwards, long reads use direct I/O. That leaves the page cache to the
  * index and to short reads.
+ *
+ * Slots are always written with direct I/O. They share no page, so short reads of other slots may
+ * use the cache meanwhile.
  */
 export class SegmentFiles {
   readonly #disk: Disk;
@@ -52,6 +56,7 @@ export class SegmentFiles {
   #candidates = this.#open.values();
   /** For each segment that is being written, whether that uses direct I/O. */
   readonly #writing = new Map<number, boolean>();
+  readonly #withSlots = new Set<number>();
   #useCount = 0;
   #readCount = 0;
 
@@ -62,6 +67,38 @@ export class SegmentFiles {
   /** The number of chunk reads so far. */
   get readCount(): number {
     return this.#readCount;
+  }
+
+  /** The numbers of the segments that have a file. Call it first: it also learns their kinds. */
+  async list(): Promise<number[]> {
+    const numbers = new Set<number>();
+    for (const name of await this.#disk.list(logFolder)) {
+      const segment = segmentOfName(name);
+      if (segment === null) continue;
+      numbers.add(segment);
+      if (segmentPath(segment, true) === `${logFolder}/${name}`) this.#withSlots.add(segment);
+    }
+    return [...numbers];
+  }
+
+  hasSlots(segment: number): boolean {
+    return this.#withSlots.has(segment);
+  }
+
+  /** Durably gives the segment's file the name of this kind. It must hold nothing of value. */
+  async setKind(segment: number, hasSlots: boolean): Promise<void> {
+    if (hasSlots === this.hasSlots(segment)) return;
+    await this.#disk.rename(segmentPath(segment, !hasSlots), segmentPath(segment, hasSlots));
+    if (hasSlots) this.#withSlots.add(segment);
+    else this.#withSlots.delete(segment);
+    await this.#disk.syncFolder(logFolder);
+    this.endWriting(segment);
+    for (const uncached of [false, true]) {
+      const open = this.#open.get(handleOf(segment, uncached));
+      if (open?.users === 0) this.#close(open);
+      // A late reader may be opening the old name. No writer must share its failure.
+      else await open?.file.catch(() => {});
+    }
   }
 
   /** Sets whether the segment is written with direct I/O from now on. */
@@ -119,7 +156,10 @@ export class SegmentFiles {
       return known;
     }
     const uncached = this.#usesDirectIo(segment, passing);
-    const file = this.#disk.open(segmentPath(segment), { create, uncached });
+    const file = this.#disk.open(segmentPath(segment, this.hasSlots(segment)), {
+      create,
+      uncached,
+    });
     const opened: OpenFile = {
       segment,
       uncached,

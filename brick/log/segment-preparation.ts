@@ -61,6 +61,8 @@ export class SegmentPreparation {
   #isPreparing = false;
   /** Resolves when the latest preparation has finished. */
   #preparing: Promise<void> = Promise.resolve();
+  /** The latest step of preparation for the log. */
+  #step: Promise<void> = Promise.resolve();
   /** True if fallocate worked last time, so there is no need to write zeros. */
   #canReserve = false;
   #isDiskFull = false;
@@ -126,6 +128,28 @@ export class SegmentPreparation {
     // Use a flag of its own, because `#prepareAll` may finish before `#preparing` is assigned.
     this.#isPreparing = true;
     this.#preparing = this.#prepareAll();
+  }
+
+  /** Allocates a whole segment, and makes its slots available. On a full disk it adds none. */
+  async addSlots(): Promise<void> {
+    const { table } = this;
+    const segment = table.takeForSlots();
+    // The segment may have been ready for the log, with zeros still on their way to it.
+    await this.#step.catch(() => {});
+    await this.#zeroFill.forget(segment);
+    try {
+      this.#files.setUncached(segment.number, true);
+      while (segment.preparedBytes < table.segmentBytes) await this.#extend(segment);
+      await this.#files.setKind(segment.number, true);
+    } catch (error) {
+      if (!isNoSpace(error) || this.#files.hasSlots(segment.number)) throw error;
+      segment.state = "closed";
+      table.release(segment);
+      this.#noteDiskFull((error as DiskError).message);
+      return;
+    }
+    await this.#zeroFill.forget(segment);
+    table.slots.add(segment);
   }
 
   /** Preallocation slows down commits, so it waits for a pause in writes unless it is urgent. */
@@ -289,7 +313,12 @@ export class SegmentPreparation {
     return Math.max(segmentBytes, Math.min(written, share, aheadSegmentsMax * segmentBytes));
   }
 
-  async #prepareStep(
+  #prepareStep(segment: Segment, limits?: typeof belowFloor): Promise<void> {
+    this.#step = this.#extend(segment, limits);
+    return this.#step;
+  }
+
+  async #extend(
     segment: Segment,
     { floorBytes, stepBytes } = {
       floorBytes: this.#limits.diskFloorBytes,

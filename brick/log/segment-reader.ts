@@ -34,7 +34,7 @@ export class SegmentReader {
     if (offsetBytes < this.#windowFrom || end > windowEnd) {
       const wanted = Math.min(Math.max(windowBytes, lengthBytes), this.sizeBytes - offsetBytes);
       if (this.#reuses) this.end();
-      this.#window = await this.#readAll(offsetBytes, wanted);
+      this.#window = await this.readWhole(offsetBytes, wanted);
       this.#windowFrom = offsetBytes;
     }
     const from = offsetBytes - this.#windowFrom;
@@ -47,7 +47,8 @@ export class SegmentReader {
     this.#window = nothing;
   }
 
-  async #readAll(offsetBytes: number, lengthBytes: number): Promise<Buffer> {
+  /** Reads into memory that the caller owns. */
+  async readWhole(offsetBytes: number, lengthBytes: number): Promise<Buffer> {
     try {
       return await this.#file.read(offsetBytes, lengthBytes);
     } catch (error) {

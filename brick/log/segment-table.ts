@@ -1,5 +1,6 @@
 import { assert } from "../assert.ts";
 import { newSegment, type Segment } from "./segment.ts";
+import { SlotTable } from "./slot-table.ts";
 
 /** A log needs at least three segments: the current one, one in reserve, and one more. */
 const segmentCountMin = 3;
@@ -9,6 +10,7 @@ export class SegmentTable {
   readonly byNumber = new Map<number, Segment>();
   readonly segmentBytes: number;
   readonly countMax: number;
+  readonly slots: SlotTable;
   /** The preallocated segments, in the order in which the log will use them. */
   readonly ready: Segment[] = [];
   /** The free segments in descending order, so that `pop` takes the lowest number. */
@@ -21,6 +23,7 @@ export class SegmentTable {
 
   constructor(segmentBytes: number, capacityBytes: number) {
     this.segmentBytes = segmentBytes;
+    this.slots = new SlotTable(segmentBytes);
     this.countMax = Math.max(segmentCountMin, Math.floor(capacityBytes / segmentBytes));
   }
 
@@ -61,7 +64,7 @@ export class SegmentTable {
   start(current: Segment | null): void {
     for (const segment of this.byNumber.values()) {
       if (segment === current) continue;
-      if (segment.state === "closed") {
+      if (segment.state === "closed" || segment.state === "slots") {
         this.#usedCount += 1;
         this.#closedBytes += this.segmentBytes;
       } else this.#addFree(segment);
@@ -95,6 +98,15 @@ export class SegmentTable {
     return segment;
   }
 
+  /** Takes a segment out of the log's space, to be prepared for slots. */
+  takeForSlots(): Segment {
+    // If the ready segments fill the capacity, a further file would exceed it.
+    const segment = this.ready.length >= this.leftCount ? this.ready.pop()! : this.takeFree();
+    this.#usedCount += 1;
+    this.#closedBytes += this.segmentBytes;
+    return segment;
+  }
+
   /** Closes the current segment and continues in the next ready one. Returns the closed one. */
   switchToNext(): Segment {
     const closed = this.current;
@@ -110,13 +122,16 @@ export class SegmentTable {
     return closed;
   }
 
-  /** Adds to the segment's live bytes, unless it has been recycled since `epoch`. */
-  addLive(number: number, epoch: number, bytes: number): void {
+  /** Counts the chunk at an offset in or out, unless the segment was recycled since `epoch`. */
+  addLive(number: number, epoch: number, offsetBytes: number, bytes: number): void {
     const segment = this.byNumber.get(number);
     if (segment === undefined || segment.epoch !== epoch) return;
     segment.liveBytes += bytes;
     segment.dirty = true;
     assert(segment.liveBytes >= 0, "live bytes cannot be negative");
+    if (segment.state !== "slots") return;
+    if (bytes > 0) this.slots.name({ segment: number, offsetBytes });
+    else this.slots.drop({ segment: number, offsetBytes });
   }
 
   /**

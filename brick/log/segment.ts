@@ -2,8 +2,10 @@
  *     (new) ──zeros──▶ ready ──switch──▶ current ──switch──▶ closed ──recycle──▶ free
  *                        ▲                                                        │
  *                        └──────────────────────── taken again ───────────────────┘
+ *
+ * A ready segment may hold slots instead. It is closed once all of them are free.
  */
-export type SegmentState = "free" | "ready" | "current" | "closed";
+export type SegmentState = "free" | "ready" | "current" | "closed" | "slots";
 
 export interface Segment {
   readonly number: number;
@@ -14,12 +16,14 @@ export interface Segment {
   preparedBytes: number;
   /** Bytes taken by batches, including the commit in progress. */
   writtenBytes: number;
-  /** Bytes of durable batches. */
+  /** Bytes of durable batches, or of all slots. */
   flushedBytes: number;
   /** Log position of the last batch; 0 before the first. */
   lastPosition: number;
   /** The bytes of the chunks that the index still points to, including their record headers. */
   liveBytes: number;
+  /** One bit for each slot that the index points to. Null in a segment of the log. */
+  namedSlots: Buffer | null;
   /** The file must be emptied before use. */
   wipe: boolean;
   /** True if the segment's metadata in the key-value store is out of date. */
@@ -36,6 +40,7 @@ export function newSegment(number: number): Segment {
     flushedBytes: 0,
     lastPosition: 0,
     liveBytes: 0,
+    namedSlots: null,
     wipe: false,
     dirty: false,
   };

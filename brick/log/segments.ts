@@ -125,6 +125,11 @@ export class Segments {
     this.#preparation.prepare();
   }
 
+  /** Takes a segment from the log for slots, unless the disk proves full. One call at a time. */
+  addSlots(): Promise<void> {
+    return this.#preparation.addSlots();
+  }
+
   /** Frees a recycled segment. Its new epoch (reuse counter) must already be durable. */
   release(segment: Segment): void {
     this.table.release(segment);

@@ -7,7 +7,7 @@ import type { SegmentTable } from "./segment-table.ts";
  * how much of the last free space it may use.
  *
  * - `ordinary` records, such as chunks, leave two segments of the brick's capacity free.
- * - `cleaning` records are the segment cleaner's copies.
+ * - `cleaning` records are the segment cleaner's copies, and the short records that name slots.
  * - `reserve` records are map entries, which trim and delete.
  * - `control` records are small ones without which a shard could not get a new primary.
  *

@@ -105,6 +105,12 @@ export class ZeroFill {
     return this.#rest.restMsAfter(this.#platform.clock.nowMs() - begunMs, { isRead });
   }
 
+  /** Call when a segment is no longer ahead of the log. Resolves once no zeros can reach it. */
+  async forget(segment: Segment): Promise<void> {
+    if (this.#filling === segment) await this.#inFlight;
+    this.#filledBytes.delete(segment);
+  }
+
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();

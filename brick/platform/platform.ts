@@ -69,7 +69,7 @@ export interface Disk {
   readonly indexDisk?: Disk | undefined;
   /**
    * Opens a file for reading and writing. `create` makes it, and its folders, if absent. `uncached`
-   * uses direct I/O where possible; the file must then not be in use through another handle.
+   * uses direct I/O where possible; no other handle may then use the pages that it writes.
    * `synced: false` makes writes faster, but durable only after `sync`.
    */
   open(path: string, options?: OpenOptions): Promise<DiskFile>;

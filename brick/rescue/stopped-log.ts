@@ -15,11 +15,14 @@ import {
   type ReplaySegment,
   type ReplaySinks,
 } from "../log/replay.ts";
-import { logFolder, SegmentFiles, segmentOfName } from "../log/segment-files.ts";
+import { SegmentFiles } from "../log/segment-files.ts";
 import { SegmentReader } from "../log/segment-reader.ts";
 import { recordBodyBytesMax } from "../log/segments.ts";
+import { runBytes, slotBytes } from "../log/slot-table.ts";
 import type { Disk, Platform } from "../platform/platform.ts";
 import { MiB } from "../sizes.ts";
+import { hashSlots, slotsFrom } from "../store/slots/slot-reader.ts";
+import type { SlotChunk } from "../store/slots/slot-record.ts";
 
 /** The size of the read-ahead window. */
 const windowBytes = 1 * MiB;
@@ -46,7 +49,7 @@ export interface KnownLog {
   readonly boundary: LogBoundary;
   /** Each segment's epoch, which rises when the segment is reused. Segments not listed have 1. */
   readonly epochs: ReadonlyMap<number, number>;
-  /** Segments that hold only records from before the checkpoint. */
+  /** Segments that hold only records from before the checkpoint, or slots. */
   readonly closed: ReadonlySet<number>;
 }
 
@@ -61,6 +64,7 @@ export interface LogRead {
 /** The log of a stopped brick. */
 export class StoppedLog {
   readonly files: SegmentFiles;
+  /** The segments that hold batches, and not slots. */
   readonly segments: readonly StoppedSegment[];
   readonly #platform: Pick<Platform, "log">;
   readonly #identity: LogIdentity;
@@ -78,9 +82,7 @@ export class StoppedLog {
   ) {
     const files = new SegmentFiles(disk);
     const segments: StoppedSegment[] = [];
-    for (const name of await disk.list(logFolder)) {
-      const number = segmentOfName(name);
-      if (number === null) continue;
+    for (const number of await files.list()) {
       const sizeBytes = await files.with(number, (file) => file.sizeBytes());
       segments.push({ number, sizeBytes });
     }
@@ -98,7 +100,7 @@ export class StoppedLog {
     this.#segmentBytes = segmentBytes;
     this.files = files;
     this.#identity = identity;
-    this.segments = segments;
+    this.segments = segments.filter(({ number }) => !files.hasSlots(number));
     this.#sizes = new Map(segments.map(({ number, sizeBytes }) => [number, sizeBytes]));
   }
 
@@ -125,7 +127,7 @@ export class StoppedLog {
 
   /** Finds gaps in the segment numbers. `last` is a segment known to have existed, or 0. */
   missingSegments(last: number): number[] {
-    const known = new Set(this.segments.map(({ number }) => number));
+    const known = new Set(this.#sizes.keys());
     const highest = Math.max(last, ...known);
     return Array.from({ length: highest }, (_, at) => at + 1).filter(
       (number) => !known.has(number),
@@ -183,6 +185,21 @@ export class StoppedLog {
           visit(chunk, location);
         }
         at = isLast ? segment.sizeBytes : at + alignUp(next, recordAlignBytes);
+      }
+    }
+  }
+
+  /** Visits what every slot holds, including garbage. */
+  async eachSlot(visit: (chunk: SlotChunk) => void): Promise<void> {
+    for (const [segment, sizeBytes] of this.#sizes) {
+      for (let at = 0; at < sizeBytes && this.files.hasSlots(segment); at += runBytes) {
+        const slots = slotsFrom({ segment, offsetBytes: at }, sizeBytes - at);
+        await hashSlots(this.files, slots, (hashed) => {
+          for (const { key, offsetBytes, bytes } of hashed) {
+            if (bytes.length < slotBytes) continue;
+            visit({ key, location: { segment, epoch: 0, offsetBytes, lengthBytes: slotBytes } });
+          }
+        });
       }
     }
   }

@@ -15,8 +15,11 @@ import {
   chunkKvKey,
   decodeChunkEntry,
   encodeChunkEntry,
+  entryAt,
 } from "../store/index/store-keys.ts";
 import { noLineage } from "../store/lineage.ts";
+import { hashSlots } from "../store/slots/slot-reader.ts";
+import { decodeSlotRecord, type SlotChunk } from "../store/slots/slot-record.ts";
 import {
   logIdentity,
   readCheckpoint,
@@ -93,16 +96,19 @@ export class StoppedStore {
       maps.push(new StoppedMap(superblock.brick, empty));
     }
     const found = await files.emptyKv();
-    const changes = new ReplayedLog(found, maps);
     const checkpoint = index.fault === null ? soundCheckpoint(index.kv, superblock) : null;
+    const changes = new ReplayedLog(found, maps, checkpoint !== null);
     const read = await (checkpoint === null
       ? log.replayAll(changes.sinks)
       : log.replayFrom(checkpoint, changes.sinks));
-    changes.write();
     const missing = log.missingSegments(checkpoint?.boundary.segment ?? 0);
     const faults = logFaults(read, missing);
     // A missing segment matters unless the checkpoint lists it as closed, and so has its records.
     const mayLack = missing.some((number) => !checkpoint?.closed.has(number));
+    // Where records may be lost, only their hashes tell what the slots hold.
+    if (checkpoint === null || mayLack || read.damagedRanges > 0) await changes.addAllSlots(log);
+    else await changes.addLoggedSlots(log);
+    changes.write();
     const isLossy = superblock.tornTail || superblock.damaged || superblock.boot === 0 || mayLack;
     // The map records of recycled segments survive only in the index.
     const lacksRecycled = checkpoint === null && superblock.recycled > 0;
@@ -171,8 +177,9 @@ export class StoppedStore {
 
   /** Scans the whole log for chunks whose index entries are lost. */
   async #searchLog(): Promise<void> {
-    const changes = new ReplayedLog(this.#found, []);
+    const changes = new ReplayedLog(this.#found, [], false);
     await this.#log.eachChunk((chunk, location) => changes.addChunk(chunk, location));
+    await changes.addAllSlots(this.#log);
     changes.write();
   }
 }
@@ -181,13 +188,16 @@ export class StoppedStore {
 class ReplayedLog {
   readonly sinks: ReplaySinks;
   readonly #kv: Kv;
+  readonly #slotRecords: SlotChunk[][] = [];
   #entries: KvChange[] = [];
 
-  constructor(kv: Kv, maps: readonly StoppedMap[]) {
+  constructor(kv: Kv, maps: readonly StoppedMap[], keepsSlotRecords: boolean) {
     this.#kv = kv;
     this.sinks = {
       record: (header, body, location) => {
         if (header.chunk !== null) this.addChunk(header.chunk, location);
+        if (header.type === recordType.slots && keepsSlotRecords)
+          this.#slotRecords.push(decodeSlotRecord(body));
         if (header.type !== recordType.map) return;
         for (const map of maps) {
           // A copy, because entries are kept and the read buffer is large.
@@ -200,9 +210,29 @@ class ReplayedLog {
   }
 
   addChunk(chunk: RecordChunk, location: RecordLocation): void {
+    this.#add(chunk.key, chunkEntry(chunk, location));
+  }
+
+  addAllSlots(log: StoppedLog): Promise<void> {
+    return log.eachSlot(({ key, location }) => this.#add(key, entryAt(location)));
+  }
+
+  /** A slot goes by its hash and not by its record, because it may be torn or used again. */
+  async addLoggedSlots({ files }: StoppedLog): Promise<void> {
+    for (const chunks of this.#slotRecords) {
+      const slots = chunks.map(({ location }) => location);
+      await hashSlots(files, slots, (hashed) => {
+        for (const [at, { key, bytes }] of hashed.entries()) {
+          if (bytes.length === slots[at]!.lengthBytes) this.#add(key, entryAt(slots[at]!));
+        }
+      });
+    }
+  }
+
+  #add(key: Buffer, entry: ChunkEntry): void {
     // The encoded entry is a slice of shared memory, which the batch may outlive.
-    const value = Buffer.from(encodeChunkEntry(chunkEntry(chunk, location)));
-    this.#entries.push({ key: chunkKvKey(chunk.key), value });
+    const value = Buffer.from(encodeChunkEntry(entry));
+    this.#entries.push({ key: chunkKvKey(key), value });
     if (this.#entries.length >= batchEntriesMax) this.write();
   }
 
@@ -225,6 +255,7 @@ async function readSuperblock(disk: Disk, identity: StoreIdentity | null): Promi
     tornTail: false,
     damaged: false,
     recycled: 0,
+    slotGeneration: 0,
     lineage: noLineage,
   };
 }
@@ -241,7 +272,9 @@ function soundCheckpoint(kv: Kv, superblock: Superblock): KnownLog | null {
   const { checkpoint: boundary, rows } = found;
   const known = [...rows.values()];
   if (recycledIn(known) < superblock.recycled) return null;
-  const closed = known.filter(({ state }) => state === "closed").map(({ number }) => number);
+  const closed = known
+    .filter(({ state }) => state === "closed" || state === "slots")
+    .map(({ number }) => number);
   const epochs = new Map(known.map(({ number, epoch }) => [number, epoch]));
   return { boundary, epochs, closed: new Set(closed) };
 }

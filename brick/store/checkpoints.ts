@@ -13,6 +13,8 @@ import type { StoreParticipant } from "./store-options.ts";
 
 /** How many changes are encoded per turn of the event loop. That takes about 0.2 ms. */
 const changesPerTurn = 32;
+/** Dropped slots call for a checkpoint at this share of the capacity, and at least a segment. */
+const droppedShareMax = 1 / 100;
 
 interface CheckpointDeps {
   readonly clock: Clock;
@@ -24,6 +26,9 @@ interface CheckpointDeps {
   readonly scrub: Pick<StoreParticipant, "collect">;
   readonly memory: MemoryParts;
   readonly counters: { checkpoints: number };
+  readonly superblock: { readonly slotGeneration: number };
+  /** Calls `done` once the superblock has this generation durably. */
+  saveSlotGeneration(slotGeneration: number, done: () => void): void;
 }
 
 export interface LastCheckpoint {
@@ -104,7 +109,9 @@ export class Checkpoints {
   }
 
   #isDue(): boolean {
-    const { log, index, participants, memory } = this.#deps;
+    const { log, index, participants, memory, segments } = this.#deps;
+    const droppedSegments = segments.slots.droppedBytes / segments.segmentBytes;
+    if (droppedSegments >= Math.max(1, droppedShareMax * segments.countMax)) return true;
     let participantBytes = 0;
     for (const { dirtyBytes } of participants) participantBytes += dirtyBytes;
     const logBytes = log.counters.writtenBytes - this.#coveredLogBytes;
@@ -120,7 +127,9 @@ export class Checkpoints {
     this.#isRequested = false;
     this.#isInProgress = true;
     const logBytes = log.counters.writtenBytes;
-    const totals = { chunkCount: index.count, chunkBytes: index.bytes };
+    const freesSlots = segments.slots.collect();
+    const slotGeneration = this.#deps.superblock.slotGeneration + (freesSlots ? 1 : 0);
+    const totals = { chunkCount: index.count, chunkBytes: index.bytes, slotGeneration };
     const head = { key: checkpointKvKey, value: encodeCheckpoint({ ...boundary, ...totals }) };
     const number = this.#lastNumber + 1;
     const rows = changedRows(segments, boundary);
@@ -139,10 +148,19 @@ export class Checkpoints {
             this.#coveredLogBytes = logBytes;
             counters.checkpoints += 1;
           } else this.#isRequested = true;
-          this.#finish();
+          if (isWritten && freesSlots) this.#freeSlots(slotGeneration);
+          else this.#finish();
         });
       },
     );
+  }
+
+  /** The index may fall back to an older checkpoint, and only the superblock would reveal that. */
+  #freeSlots(slotGeneration: number): void {
+    this.#deps.saveSlotGeneration(slotGeneration, () => {
+      this.#deps.segments.slots.freeCollected();
+      this.#finish();
+    });
   }
 
   #encodeChanges(

@@ -6,6 +6,7 @@ import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { Log, LogRecord, RecordLocation } from "../log/log.ts";
 import type { PageCachePolicy } from "../log/page-cache-policy.ts";
 import type { Segments } from "../log/segments.ts";
+import { slotBytes } from "../log/slot-table.ts";
 import type { Clock } from "../platform/platform.ts";
 import type { Trace } from "../platform/traces.ts";
 import { type ChunkIndex, keyName } from "./index/chunk-index.ts";
@@ -13,6 +14,7 @@ import { chunkEntry } from "./index/store-keys.ts";
 import { PendingChunks } from "./pending-chunks.ts";
 import type { ChunkRead, ChunkReads, ChunksRead } from "./reads/chunk-reads.ts";
 import type { SliceReads } from "./reads/slice-reads.ts";
+import type { SlotWriter } from "./slots/slot-writer.ts";
 import type { SpaceGauge } from "./space/space-gauge.ts";
 import type { Throttle } from "./space/throttle.ts";
 import type { StoreCounters } from "./store-counters.ts";
@@ -24,6 +26,7 @@ interface ChunkStoreDeps {
   readonly clock: Clock;
   readonly trace: Trace;
   readonly log: Log;
+  readonly writer: SlotWriter;
   /** Puts are refused while more bytes than this wait for the log. */
   readonly logQueueBytesMax: number;
   readonly segments: Segments;
@@ -137,7 +140,7 @@ export class ChunkStore {
 
   /** Answers a put that is a duplicate or must be refused. False if it needs to be written. */
   #answerUnwritten({ name, chunk, owner, purpose, done }: Put): boolean {
-    const { log, logQueueBytesMax, gauge, index, protection } = this.#deps;
+    const { log, writer, logQueueBytesMax, gauge, index, protection } = this.#deps;
     if (this.#pending.has(name)) {
       this.#pending.join(name, (isThere) => {
         done(isThere && this.protect(chunk.key, owner) ? deduplicated : this.#refusal(purpose));
@@ -152,16 +155,18 @@ export class ChunkStore {
       this.#answer(done, deduplicated);
       return true;
     }
-    if (!gauge.refuses(purpose) && log.queuedBytes <= logQueueBytesMax) return false;
+    if (!gauge.refuses(purpose) && log.queuedBytes + writer.queuedBytes <= logQueueBytesMax)
+      return false;
     this.#answer(done, this.#refusal(purpose));
     return true;
   }
 
   #write({ chunk, parts, owner, purpose, isBackground, done }: Put): void {
     const { lengthBytes } = chunk;
-    this.#deps.cachePolicy.add(lengthBytes, false);
+    if (lengthBytes !== slotBytes) this.#deps.cachePolicy.add(lengthBytes, false);
     const record = { type: recordType.chunk, parts, bodyBytes: lengthBytes, chunk, owner } as const;
-    this.appendRecord({ ...record, claim: "ordinary", stream: 0, isBackground }, (location) => {
+    const priority = { isBackground, isUpkeep: purpose === "upkeep" };
+    this.appendRecord({ ...record, claim: "ordinary", stream: 0, ...priority }, (location) => {
       if (location !== null) this.slices.noteStored(chunk.key, location);
       done(location === null ? this.#refusal(purpose) : { ok: true, deduplicated: false });
     });
@@ -184,7 +189,7 @@ export class ChunkStore {
     const name = chunk === null ? "" : keyName(chunk.key);
     const isNew = chunk !== null && !this.#pending.has(name);
     const pending = isNew ? this.#pending.add(name, parts, chunk) : null;
-    this.#deps.log.append({
+    this.#deps.writer.append({
       type,
       parts,
       bodyBytes,
@@ -192,6 +197,7 @@ export class ChunkStore {
       claim,
       stream,
       isBackground,
+      isUpkeep: record.isUpkeep ?? false,
       done: (location) => {
         if (chunk !== null && location !== null) this.#indexChunk(name, chunk, owner, location);
         done(location);
@@ -276,7 +282,7 @@ export class ChunkStore {
       const name = keyName(key);
       return this.#pending.has(name) ? null : this.#deps.index.find(key, name);
     });
-    return this.#deps.reads.readTogether(entries, (at) => this.read(keys[at]!));
+    return this.#deps.reads.readTogether(keys, entries, (at) => this.read(keys[at]!));
   }
 
   /** Called for each chunk that a read or the scrub finds damaged. */
@@ -289,7 +295,7 @@ export class ChunkStore {
     return this.#deps.reads.recheck(key);
   }
 
-  /** Removes a chunk from the index. Recycling its segment frees the space later. */
+  /** Removes a chunk from the index. Its space is free only after a checkpoint. */
   drop(key: Buffer): void {
     const entry = this.#deps.index.find(key);
     if (entry !== null) this.#deps.index.remove(keyName(key), entry);

@@ -49,7 +49,9 @@ export async function recycleSegments(
       const sizeBytes = Math.min(await file.sizeBytes(), segments.table.segmentBytes);
       segment.preparedBytes = sizeBytes - (sizeBytes % batchAlignBytes);
     });
-    // 4. Only now may the log write to the segment again.
+    // 4. A file of slots gets its name back, or a replay would not look for batches in it.
+    await files.setKind(segment.number, false);
+    // 5. Only now may the log write to the segment again.
     segments.release(segment);
   }
   return found.length;

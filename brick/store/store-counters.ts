@@ -20,7 +20,9 @@ export class StoreCounters {
   /** Copied by the segment cleaner. */
   cleanerCopiedBytes = 0;
   flushes = 0;
+  /** Written to the log and to slots. */
   logBytesWritten = 0;
+  slotBytesWritten = 0;
   /** Records refused for lack of space. */
   noSpace = 0;
 }

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { sized } from "../../test/tiers/run-size.ts";
 import { Prng } from "../platform/prng.ts";
 import { exploreCrashes, type StateCounts } from "./testing/crash-states.ts";
+import { recordSlots } from "./testing/slot-recording.ts";
 import {
   operationNames,
   recordSequence,
@@ -37,6 +38,15 @@ for (const seed of sized({ gate: [1], release: [1, 2, 1020] })) {
     assert.ok(dedupHits > 0, "nothing was put twice");
   });
 }
+
+test("no power cut in the life of slots loses a chunk or a slot", async () => {
+  const prng = new Prng(5);
+  const counts: StateCounts = new Map();
+  const options = { statesPerCut: sized({ gate: 3, release: 16 }), cutShare: 1, workShare: 0.2 };
+  await exploreCrashes(await recordSlots(prng), options, { prng, counts, name: "slots" });
+  for (const kind of ["slots rename", "slots write", "slots write of zeros", "segment rename"])
+    assert.ok(counts.has(kind), `no power cut after ${kind}`);
+});
 
 test("no power cut during any two operations loses acknowledged data or invents data", async () => {
   const prng = new Prng(7);

@@ -15,7 +15,7 @@ import {
   type ReplaySinks,
 } from "../log/replay.ts";
 import { newSegment, type Segment } from "../log/segment.ts";
-import { logFolder, type SegmentFiles, segmentOfName, segmentPath } from "../log/segment-files.ts";
+import { logFolder, type SegmentFiles, segmentPath } from "../log/segment-files.ts";
 import { SegmentReader } from "../log/segment-reader.ts";
 import type { SegmentTable } from "../log/segment-table.ts";
 import { keyAfter } from "../platform/kv-key.ts";
@@ -103,6 +103,7 @@ export async function beginBoot(
       tornTail: false,
       damaged: false,
       recycled: 0,
+      slotGeneration: 0,
       lineage: noLineage,
     };
   }
@@ -161,15 +162,11 @@ function lastCheckpointNumber(kv: Kv): number {
 
 /** Step 3: finds all segments, from their files and from the last checkpoint's records of them. */
 export async function findSegments(
-  platform: Platform,
+  files: SegmentFiles,
   segments: SegmentTable,
   rows: ReadonlyMap<number, SegmentRow>,
 ): Promise<void> {
-  for (const name of await platform.disk.list(logFolder)) {
-    const number = segmentOfName(name);
-    if (number === null) continue;
-    segments.add(newSegment(number));
-  }
+  for (const number of await files.list()) segments.add(newSegment(number));
   for (const row of rows.values()) {
     let segment = segments.byNumber.get(row.number);
     if (segment === undefined) {
@@ -182,6 +179,26 @@ export async function findSegments(
     segment.liveBytes = row.liveBytes;
     segment.writtenBytes = row.writtenBytes;
     segment.flushedBytes = row.writtenBytes;
+    segment.namedSlots = row.namedSlots;
+  }
+}
+
+/** Call once the index is accepted. The file names say which segments hold slots. */
+export async function findSlots(
+  disk: Disk,
+  files: SegmentFiles,
+  segments: SegmentTable,
+): Promise<void> {
+  // A killed process may have renamed a file without syncing the folder.
+  if (segments.byNumber.size > 0) await disk.syncFolder(logFolder);
+  for (const segment of segments.byNumber.values()) {
+    const { number, state } = segment;
+    if (state === "slots" && !files.hasSlots(number)) {
+      // The file is lost. Its chunks will be found damaged, and its free slots must be writable.
+      await files.with(number, (file) => file.sync(), { create: true });
+      await files.setKind(number, true);
+    }
+    if (files.hasSlots(number)) segments.slots.add(segment);
   }
 }
 
@@ -191,15 +208,17 @@ export async function findSegments(
  */
 export async function refuseLostIndex(
   platform: Platform,
-  known: { superblock: Superblock; segments: SegmentTable; hasRows: boolean },
+  known: { superblock: Superblock; files: SegmentFiles; segments: SegmentTable; hasRows: boolean },
 ): Promise<void> {
-  const { superblock, segments, hasRows } = known;
+  const { superblock, files, segments, hasRows } = known;
   if (hasRows) {
     refuseOldIndex(superblock, segments);
     return;
   }
+  if (superblock.recycled > 0) throw new StoreOpenError({ code: "index_damaged", what: "missing" });
   const identity = logIdentity(superblock);
   for (const { number } of segments.byNumber.values()) {
+    if (files.hasSlots(number)) continue;
     const file = await platform.disk.open(segmentPath(number));
     const reader = new SegmentReader(file, await file.sizeBytes());
     const first = await firstBatchIn(reader, identity, number);
@@ -278,7 +297,7 @@ export async function replayFrom(
 ): Promise<ReplayResult> {
   const opened: { file: DiskFile; segment: Segment; reader: SegmentReader }[] = [];
   for (const segment of segments.byNumber.values()) {
-    if (segment.state === "closed") continue;
+    if (segment.state === "closed" || segment.state === "slots") continue;
     const file = await platform.disk.open(segmentPath(segment.number), { create: true });
     // The page cache may hold unsynced data of a crashed process. What is read must be durable.
     await file.sync();

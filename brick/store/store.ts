@@ -17,6 +17,8 @@ import { MapRecordWriter } from "./map-record-writer.ts";
 import { ChunkReads } from "./reads/chunk-reads.ts";
 import { OutboardFile } from "./reads/outboard-file.ts";
 import { SliceReads } from "./reads/slice-reads.ts";
+import { SlotReplay } from "./slot-replay.ts";
+import { SlotWriter } from "./slots/slot-writer.ts";
 import { IndexSpace, indexFloors } from "./space/index-space.ts";
 import { type StoreSpace, segmentBytesFor } from "./space/space.ts";
 import { SpaceGauge } from "./space/space-gauge.ts";
@@ -28,6 +30,7 @@ import {
   beginBoot,
   eraseTorn,
   findSegments,
+  findSlots,
   logIdentity,
   readCheckpoint,
   refuseLostIndex,
@@ -45,6 +48,7 @@ import { Marks } from "./upkeep/marks.ts";
 import { Protection } from "./upkeep/protection.ts";
 import { Scrub } from "./upkeep/scrub.ts";
 import { SegmentCleaner } from "./upkeep/segment-cleaner.ts";
+import { SlotEvacuator } from "./upkeep/slot-evacuator.ts";
 
 /** The most damaged chunks that a replay reports. The scrub finds any others. */
 const damagedAtOpenMax = 4096;
@@ -66,8 +70,8 @@ interface OpenedStore {
 
 /**
  * Keeps a brick's chunks and map records durable in one data directory. Everything is appended to
- * the log first. Checkpoints then move the chunk index and the map's state into a key-value store,
- * so that a start replays only the end of the log.
+ * the log first, or written to a slot that the log names. Checkpoints then move the chunk index and
+ * the map's state into a key-value store, so that a start replays only the end of the log.
  */
 export class Store {
   readonly superblock: Superblock;
@@ -80,7 +84,7 @@ export class Store {
   /** When each chunk was last protected from garbage collection. */
   readonly protection: Protection;
   readonly marks: Marks;
-  /** The damaged ranges in the middle of the log that the replay at startup found. */
+  /** The damage in slots and in the middle of the log that the replay at startup found. */
   readonly damage: readonly DamagedRange[];
   /** Chunks whose bytes the replay found damaged, up to a limit. */
   readonly damagedAtOpen: readonly Buffer[];
@@ -91,6 +95,7 @@ export class Store {
   readonly #segments: Segments;
   readonly #files: SegmentFiles;
   readonly #log: Log;
+  readonly #writer: SlotWriter;
   readonly #indexSpace: IndexSpace;
   readonly #startupReserve: StartupReserve;
   readonly #checkpoints: Checkpoints;
@@ -125,27 +130,35 @@ export class Store {
     );
     const { checkpoint, checkpointNumber, rows } = readCheckpoint(kv);
     await platform.disk.syncFolder("");
-    await findSegments(platform, table, rows);
-    await refuseLostIndex(platform, { superblock, segments: table, hasRows: rows.size > 0 });
+    await findSegments(files, table, rows);
+    await refuseLostIndex(platform, { superblock, files, segments: table, hasRows: rows.size > 0 });
+    await findSlots(platform.disk, files, table);
     const totals = { count: checkpoint.chunkCount, bytes: checkpoint.chunkBytes };
     const index = new ChunkIndex(kv, table, totals, options.memory);
     for (const participant of options.participants) participant.begin?.(kv);
     // 3. Replay the log from there on.
     const damagedKeys: Buffer[] = [];
-    const sinks = replaySinks(index, options.participants, (key) => {
+    const onDamaged = (key: Buffer) => {
       if (damagedKeys.length < damagedAtOpenMax) damagedKeys.push(key);
-    });
+    };
+    const slotReplay = new SlotReplay(platform, { segments: table, files, index });
+    const isIndexOld = checkpoint.slotGeneration < superblock.slotGeneration;
+    if (isIndexOld) await slotReplay.correctOldIndex();
+    const sinks = replaySinks(index, slotReplay, options.participants, onDamaged);
     const replayed = await replayFrom(platform, identity, table, checkpoint, sinks);
     if (indexDisk !== platform.disk && replayed.end.position === checkpoint.position)
       await refuseOldLog(platform, identity, checkpoint, rows);
+    const damage = replayed.damage.concat(await slotReplay.finish(onDamaged));
     if (!replayed.clean)
       platform.log("log: its last write is incomplete, as a power cut leaves it", "info");
-    // 4. Record any loss durably before the log is written again.
+    // 4. Record any loss, and which slots are free, durably before anything is written again.
     const tornTail = superblock.tornTail || !replayed.clean;
     const damaged = superblock.damaged || replayed.damage.length > 0;
-    const known: Superblock = { ...superblock, tornTail, damaged };
-    if (tornTail !== superblock.tornTail || damaged !== superblock.damaged)
-      await copies.write(known);
+    // A lost index may be one generation ahead, and must count as old if somebody puts it back.
+    const slotGeneration = isIndexOld ? superblock.slotGeneration + 2 : checkpoint.slotGeneration;
+    const known: Superblock = { ...superblock, tornTail, damaged, slotGeneration };
+    const isLossNew = tornTail !== superblock.tornTail || damaged !== superblock.damaged;
+    if (isLossNew || slotGeneration !== superblock.slotGeneration) await copies.write(known);
     // 5. Destroy a torn batch, and continue the log in another segment.
     if (replayed.torn !== null) await eraseTorn(files, replayed.torn);
     const last = replayed.clean ? table.byNumber.get(replayed.end.segment) : undefined;
@@ -153,7 +166,7 @@ export class Store {
     const log = new Log(platform, identity, segments, files, replayed.end);
     kv.start();
     const lastCheckpoint = { number: checkpointNumber, coveredPosition: checkpoint.position };
-    const found = { damage: replayed.damage, damagedKeys, lastCheckpoint };
+    const found = { damage, damagedKeys, lastCheckpoint };
     const opened = { copies, files, segments, kv, index, log, startupReserve, ...found };
     const store = new Store(platform, options, { ...opened, superblock: known });
     // A brick on a full disk must report it from the start.
@@ -192,8 +205,20 @@ export class Store {
     const reads = new ChunkReads(index, files, counters);
     const logParts = { clock, segments: segments.table, files, index, kv, log };
     const scrub = new Scrub(clock, identity, logParts, reads);
+    const saveSlotGeneration = (slotGeneration: number, done: () => void) => {
+      this.changeSuperblock({ slotGeneration }).then(done, (error) => platform.crash(error));
+    };
     this.#checkpoints = new Checkpoints(
-      { ...logParts, indexSpace, participants, scrub, memory, counters },
+      {
+        ...logParts,
+        indexSpace,
+        participants,
+        scrub,
+        memory,
+        counters,
+        superblock,
+        saveSlotGeneration,
+      },
       opened.lastCheckpoint,
     );
     const queuedBytes = () => log.queuedBytes;
@@ -204,8 +229,11 @@ export class Store {
       index,
       indexSpace,
       queuedBytes,
+      queuedSlotBytes: () => this.#writer.queuedBytes,
     });
     this.gauge = gauge;
+    const writer = new SlotWriter({ platform, log, segments, files, gauge, counters });
+    this.#writer = writer;
     this.throttle = new Throttle({
       clock,
       waitingBytesMax: memory.logQueueBytes,
@@ -220,7 +248,7 @@ export class Store {
     const markFile = { disk: platform.disk, memoryBytes: memory.markBytes, mayGrow };
     this.marks = new Marks({ ...markFile, kv, index, protection, counters, noteChange });
     const outboardFile = new OutboardFile(platform.disk, segmentBytes, mayGrow);
-    const shared = { log, segments, index, protection, marks: this.marks, counters };
+    const shared = { log, writer, segments, index, protection, marks: this.marks, counters };
     const cachePolicy = new PageCachePolicy();
     segments.shouldCache = () => cachePolicy.shouldCache(clock.nowMs());
     this.chunks = new ChunkStore({
@@ -235,6 +263,11 @@ export class Store {
       slices: new SliceReads({ index, files, reads, outboardFile }, memory.outboardCacheBytes),
     });
     this.mapRecords = new MapRecordWriter({ ...shared, cachePolicy, chunks: this.chunks });
+    const cleaner = new SegmentCleaner(identity, { ...logParts, writer, reads, outboardFile });
+    const checkpoint = () => {
+      this.checkpoint();
+      return this.checkpointed();
+    };
     this.upkeep = new StoreUpkeep({
       ...shared,
       superblock,
@@ -242,7 +275,8 @@ export class Store {
       files,
       indexSpace,
       checkpoints: this.#checkpoints,
-      cleaner: new SegmentCleaner(identity, { ...logParts, reads, outboardFile }),
+      cleaner,
+      evacuator: new SlotEvacuator({ ...logParts, cleaner, scrub, checkpoint }),
       scrub,
     });
     log.onCommitted = () => this.#afterCommit();
@@ -283,12 +317,12 @@ export class Store {
 
   /** Bytes queued for the log, including repair writes. Lower-priority work backs off on it. */
   get queuedBytes(): number {
-    return this.#log.queuedBytes;
+    return this.#log.queuedBytes + this.#writer.queuedBytes;
   }
 
   /** True if only background records are queued. Repair uses this to ignore its own writes. */
   get isQuiet(): boolean {
-    return this.#log.queuedBytes === this.#log.backgroundBytes;
+    return this.queuedBytes === this.#log.backgroundBytes + this.#writer.backgroundBytes;
   }
 
   space(): StoreSpace {
@@ -335,6 +369,7 @@ export class Store {
     this.throttle.close();
     this.#segments.endWaiting();
     this.#indexSpace.stop();
+    await this.#writer.idle();
     await this.#log.idle();
     await this.#checkpoints.end();
     await new Promise<void>((resolve) => {
@@ -371,6 +406,7 @@ export class Store {
 /** Indexes replayed chunks like new ones. Among duplicates, the first intact copy wins. */
 function replaySinks(
   index: ChunkIndex,
+  slotReplay: SlotReplay,
   participants: readonly StoreParticipant[],
   onDamaged: (key: Buffer) => void,
 ): ReplaySinks {
@@ -382,6 +418,7 @@ function replaySinks(
   };
   return {
     record: (header: RecordHeader, body: Buffer, location: RecordLocation) => {
+      slotReplay.note(header, body);
       if (header.chunk !== null) indexChunk(header.chunk, location, false);
       if (header.type !== recordType.map) return;
       // Copied, because a component may keep the record, which would pin the large read buffer.

@@ -15,6 +15,7 @@ const superblock = {
   tornTail: true,
   damaged: false,
   recycled: 0x01_0203_0405,
+  slotGeneration: 0,
   lineage: {
     progress: 9,
     termFloor: 0x03e9,

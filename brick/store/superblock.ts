@@ -26,7 +26,8 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  *   80  rollback boot[4]
  *   84  number of starts[4]  at most 24
  *   88  starts[384]          id[8] progress[8] each, then zeros
- *  472  zero[36]
+ *  472  slot generation[4]
+ *  476  zero[32]
  *  508  CRC-32 of bytes 0 to 507[4]
  */
 export interface Superblock {
@@ -40,6 +41,8 @@ export interface Superblock {
   damaged: boolean;
   /** Segments recycled so far. An index that knows of fewer has lost its last checkpoints. */
   recycled: number;
+  /** Rises with each checkpoint that frees slots. An index with less may name reused slots. */
+  slotGeneration: number;
   lineage: Lineage;
 }
 
@@ -75,6 +78,7 @@ export function encodeSuperblock(superblock: Superblock, writeCount: number): Bu
   for (const start of starts)
     at = writeUint64(out, start.progress, at + out.write(start.id, at, "hex"));
   assert(at === 88 + 16 * starts.length && starts.length <= lineageStartsMax);
+  out.writeUInt32BE(superblock.slotGeneration, 472);
   at = out.writeUInt32BE(crc32(out.subarray(0, 508)), 508);
   assert(at === superblockBytes);
   return out;
@@ -94,6 +98,7 @@ export function decodeSuperblock(
     tornTail: (flags & flagTornTail) !== 0,
     damaged: (flags & flagDamaged) !== 0,
     recycled: readUint64(bytes, 56),
+    slotGeneration: bytes.readUInt32BE(472),
     lineage: {
       progress: readUint64(bytes, 64),
       termFloor: readUint64(bytes, 72),

@@ -4,6 +4,7 @@ import {
   type StateCounts,
   writesOf,
 } from "../../brick/store/testing/crash-states.ts";
+import { recordSlots } from "../../brick/store/testing/slot-recording.ts";
 import {
   recordSequence,
   recordStore,
@@ -31,6 +32,7 @@ export async function crashStates(
   let states = 0;
   for (let round = 0; states < statesMin; round += 1) {
     states += await inStore(prng, `seed ${seed}, round ${round}, store`, print);
+    states += await inSlots(prng, `seed ${seed}, round ${round}, slots`, print);
     states += await inRaft(prng, `seed ${seed}, round ${round}, raft`, print);
     if (round === 0) states += await inSequences(prng, `seed ${seed}`, print);
   }
@@ -49,6 +51,14 @@ async function inStore(prng: Prng, name: string, print: (line: string) => void):
   const options = { statesPerCut, cutShare: 1, workShare };
   await exploreCrashes(recording, options, { prng, counts, name });
   print(`  ${recording.story.seen.tornTails} states with a log that ends torn`);
+  return printed(counts, print);
+}
+
+async function inSlots(prng: Prng, name: string, print: (line: string) => void): Promise<number> {
+  print(`${name}:`);
+  const counts: StateCounts = new Map();
+  const options = { statesPerCut, cutShare: 1, workShare };
+  await exploreCrashes(await recordSlots(prng), options, { prng, counts, name });
   return printed(counts, print);
 }
 

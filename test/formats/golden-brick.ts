@@ -17,7 +17,7 @@ const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 1, uuid
 export const pieces = Array.from({ length: 24 }, (_, index) => ({
   life: index < 16 ? 1 : 2,
   offsetBytes: index * 3 * grainBytes,
-  bytes: new Prng(1000 + index).fill(Buffer.alloc(index % 8 === 0 ? 32 * KiB : 2 * KiB)),
+  bytes: new Prng(1000 + index).fill(Buffer.alloc([32 * KiB, grainBytes][index % 16] ?? 2 * KiB)),
 }));
 
 /** A network in which the brick can send messages only to itself. */
@@ -50,7 +50,7 @@ export async function openGolden(
     siteNetwork: noSiteNetwork,
     self: identity.brick,
     capacityBytes: 16 * MiB,
-    segmentBytes: 64 * KiB,
+    segmentBytes: 128 * KiB,
     identity,
     addresses: { peer: "127.0.0.1:1", portal: "127.0.0.1:2", api: "127.0.0.1:3" },
     bootstrap: { shardCount: 2, shardSpan: 2 },

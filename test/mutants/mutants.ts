@@ -42,6 +42,7 @@ import { secretMutants } from "./secret-mutants.ts";
 import { selectorMutants } from "./selector-mutants.ts";
 import { shardPlaceMutants } from "./shard-place-mutants.ts";
 import { siteMutants } from "./site-mutants.ts";
+import { slotMutants } from "./slot-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
 import { spaceMutants } from "./space-mutants.ts";
 import { statusMutants } from "./status-mutants.ts";
@@ -100,6 +101,7 @@ export const mutants: readonly Mutant[] = [
   ...backupMutants,
   ...hostileStoreMutants,
   ...storeMutants,
+  ...slotMutants,
   ...spaceMutants,
   ...statusMutants,
   ...operatorMutants,

@@ -109,8 +109,8 @@ export const scaleMutants: readonly Mutant[] = [
     {
       name: "scale: repair gives way to its own writes",
       file: "brick/store/store.ts",
-      text: "this.#log.queuedBytes === this.#log.backgroundBytes;",
-      instead: "this.#log.queuedBytes === 0;",
+      text: "this.queuedBytes === this.#log.backgroundBytes + this.#writer.backgroundBytes;",
+      instead: "this.queuedBytes === 0;",
       scenario: "on an idle cluster, repair runs at the speed of the disks, also in small chunks",
     },
     {

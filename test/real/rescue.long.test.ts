@@ -199,7 +199,8 @@ test("rescue reports missing data if a log segment is truncated", async () => {
   const copy = copyOfBrick("short-log");
   const folder = join(copy, "store/log");
   const sizeOf = (name: string) => statSync(join(folder, name)).blocks;
-  const [largest] = readdirSync(folder).sort((a, b) => sizeOf(b) - sizeOf(a));
+  const slots = readdirSync(folder).filter((name) => name.startsWith("slots-"));
+  const [largest] = slots.sort((a, b) => sizeOf(b) - sizeOf(a));
   truncateSync(join(folder, largest!), 8 * KiB);
   const { code, output } = await runEndisk(["rescue", "--data", copy]);
   assert.match(output, /disk0 +256MiB +\S+ +\d/);

@@ -1,6 +1,7 @@
 import { recordBytesInBatch } from "../../log/batch-format.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../memory/memory-budget.ts";
+import { visitPairs } from "../../platform/kv-batch.ts";
 import { KvLookUps } from "../../platform/kv-look-ups.ts";
 import type { Kv, KvChange } from "../../platform/platform.ts";
 import { ChangedLocations } from "./changed-locations.ts";
@@ -11,6 +12,10 @@ import {
   chunkKvKeyBytes,
   decodeChunkEntry,
   encodeChunkEntry,
+  indexEnd,
+  indexStart,
+  isSameLocation,
+  readChunkKey,
 } from "./store-keys.ts";
 
 /** A key as a latin1 string, the form that Map and our tables look up fastest. */
@@ -22,6 +27,7 @@ export function keyName(key: Buffer): string {
 const blockingKeysMax = 16;
 /** The most keys that wait to be looked up together. */
 const expectedMax = 256;
+const entriesPerScan = 1024;
 
 /**
  * Maps chunk keys to locations in the log. The key-value store holds the entries of the last
@@ -231,13 +237,46 @@ export class ChunkIndex {
     return this.#segments.byNumber.get(entry.segment)?.epoch === entry.epoch;
   }
 
+  /**
+   * Whether no other chunk can have been written to the location of `entry`, which was found when
+   * `storedVersion` was `version`. A slot is used again only after a checkpoint.
+   */
+  isUnmoved(key: Buffer, entry: ChunkEntry, version: number): boolean {
+    if (version === this.storedVersion) return this.isCurrent(entry);
+    return isSameLocation(this.find(key), entry);
+  }
+
+  /** Scans the whole index for the chunks at some locations. Each entry is current when yielded. */
+  async *search(isWanted: (entry: ChunkEntry) => boolean) {
+    const keys = new Map(this.dirtyKeys().map((key) => [keyName(key), key]));
+    for (let start: Buffer | null = indexStart; start !== null; ) {
+      const pairs = await this.#kv.scan({ start, end: indexEnd, limit: entriesPerScan });
+      start = visitPairs(pairs, entriesPerScan, (bytes, _keyAt, valueAt, endAt) => {
+        const entry = decodeChunkEntry(bytes, valueAt, endAt);
+        if (entry === null || !isWanted(entry)) return;
+        const key = readChunkKey(bytes, valueAt);
+        keys.set(keyName(key), key);
+      });
+    }
+    for (const key of keys.values()) {
+      await this.load([key]);
+      const entry = this.find(key);
+      if (entry !== null && isWanted(entry)) yield { key, entry };
+    }
+  }
+
   /** Sets an entry. `previous` is the result of `find`. */
   set(name: string, entry: ChunkEntry, previous: ChunkEntry | null): void {
     this.#uncount(previous);
     this.#changed.set(name, entry);
     this.count += 1;
     this.bytes += entry.lengthBytes;
-    this.#segments.addLive(entry.segment, entry.epoch, recordBytesInBatch(entry.lengthBytes));
+    this.#segments.addLive(
+      entry.segment,
+      entry.epoch,
+      entry.offsetBytes,
+      recordBytesInBatch(entry.lengthBytes),
+    );
   }
 
   /** Removes a chunk, durably with the next checkpoint. `entry` is the result of `find`. */
@@ -263,7 +302,12 @@ export class ChunkIndex {
     if (entry === null) return;
     this.count -= 1;
     this.bytes -= entry.lengthBytes;
-    this.#segments.addLive(entry.segment, entry.epoch, -recordBytesInBatch(entry.lengthBytes));
+    this.#segments.addLive(
+      entry.segment,
+      entry.epoch,
+      entry.offsetBytes,
+      -recordBytesInBatch(entry.lengthBytes),
+    );
   }
 
   /** All changes that are not durable yet, as of now. Call `collected` when they are. */

@@ -19,11 +19,12 @@ import type { KvChange } from "../../platform/platform.ts";
  *
  * Checkpoint. Key: 0x03 0x01. Value, 48 bytes:
  *   version[1] = 1, zero[3], next log position[8], segment[4], offset in it[4],
- *   checksum of the last batch header[4], chunk count[8], chunk bytes[8], zero[4], CRC-32[4]
+ *   checksum of the last batch header[4], chunk count[8], chunk bytes[8], slot generation[4],
+ *   CRC-32[4]
  *
- * Segment. Key: 0x03 0x02, segment number[4]. Value, 32 bytes:
- *   version[1] = 1, state[1] (1 free, 2 current, 3 closed), zero[2], epoch[4],
- *   last log position[8], live chunk bytes[8], bytes written[4], CRC-32[4]
+ * Segment. Key: 0x03 0x02, segment number[4]. Value, 32 bytes and the bitmap:
+ *   version[1] = 1, state[1] (1 free, 2 current, 3 closed, 4 slots), zero[2], epoch[4],
+ *   last log position[8], live chunk bytes[8], bytes written[4], bitmap of named slots, CRC-32[4]
  *
  * Each of the last checkpoints. Key: 0x03 0x03, number[8], counted from 1. No value.
  *
@@ -42,7 +43,7 @@ const flagDamaged = 1;
 const ownerHalf = 2 ** 28;
 export const gcEpochMask = 0xffff;
 
-/** A chunk's location in the log. */
+/** A chunk's location in the log, or its slot. */
 export interface ChunkEntry extends RecordLocation {
   /** The bytes were found to be wrong, so the chunk counts as absent. */
   damaged: boolean;
@@ -54,15 +55,18 @@ export interface ChunkEntry extends RecordLocation {
 
 /** The index entry for the chunk inside the record at `location`. */
 export function chunkEntry(chunk: RecordChunk, location: RecordLocation): ChunkEntry {
-  return {
-    segment: location.segment,
-    epoch: location.epoch,
-    offsetBytes: location.offsetBytes + chunk.offsetBytes,
-    lengthBytes: chunk.lengthBytes,
-    damaged: false,
-    owner: noOwner,
-    gcEpoch: 0,
-  };
+  const { segment, epoch } = location;
+  const offsetBytes = location.offsetBytes + chunk.offsetBytes;
+  return entryAt({ segment, epoch, offsetBytes, lengthBytes: chunk.lengthBytes });
+}
+
+/** The index entry for a chunk that fills this location. */
+export function entryAt({ segment, epoch, offsetBytes, lengthBytes }: RecordLocation): ChunkEntry {
+  return { segment, epoch, offsetBytes, lengthBytes, damaged: false, owner: noOwner, gcEpoch: 0 };
+}
+
+export function isSameLocation(a: RecordLocation | null, b: RecordLocation): boolean {
+  return a?.segment === b.segment && a.epoch === b.epoch && a.offsetBytes === b.offsetBytes;
 }
 
 /** The index's key for a chunk. Such keys sort like the chunks' keys. */
@@ -151,6 +155,8 @@ export interface Checkpoint {
   previousChecksum: number;
   chunkCount: number;
   chunkBytes: number;
+  /** See `Superblock.slotGeneration`. */
+  slotGeneration: number;
 }
 
 /** The checkpoint of an empty store, before anything has been written to the log. */
@@ -161,6 +167,7 @@ export const checkpointNone: Checkpoint = {
   previousChecksum: 0,
   chunkCount: 0,
   chunkBytes: 0,
+  slotGeneration: 0,
 };
 
 export function encodeCheckpoint(checkpoint: Checkpoint): Buffer {
@@ -171,7 +178,8 @@ export function encodeCheckpoint(checkpoint: Checkpoint): Buffer {
   at = out.writeUInt32BE(checkpoint.offsetBytes, at);
   at = out.writeUInt32BE(checkpoint.previousChecksum, at);
   at = writeUint64(out, checkpoint.chunkCount, at);
-  at = writeUint64(out, checkpoint.chunkBytes, at) + 4;
+  at = writeUint64(out, checkpoint.chunkBytes, at);
+  at = out.writeUInt32BE(checkpoint.slotGeneration, at);
   at = out.writeUInt32BE(crc32(out.subarray(0, at)), at);
   assert(at === checkpointBytes);
   return out;
@@ -187,6 +195,7 @@ export function decodeCheckpoint(value: Buffer): Checkpoint | null {
     previousChecksum: value.readUInt32BE(20),
     chunkCount: readUint64(value, 24),
     chunkBytes: readUint64(value, 32),
+    slotGeneration: value.readUInt32BE(40),
   };
 }
 
@@ -222,7 +231,7 @@ const segmentKvPrefix = 2;
 const segmentRowBytes = 32;
 export const segmentRowsStart = Buffer.from([kvPrefix.store, segmentKvPrefix]);
 export const segmentRowsEnd = Buffer.from([kvPrefix.store, segmentKvPrefix + 1]);
-const states = ["free", "current", "closed"] as const;
+const states = ["free", "current", "closed", "slots"] as const;
 
 export interface SegmentRow {
   number: number;
@@ -231,6 +240,7 @@ export interface SegmentRow {
   lastPosition: number;
   liveBytes: number;
   writtenBytes: number;
+  namedSlots: Buffer | null;
 }
 
 export function segmentKvKey(segment: number): Buffer {
@@ -240,7 +250,7 @@ export function segmentKvKey(segment: number): Buffer {
 }
 
 export function encodeSegmentRow(segment: Segment): Buffer {
-  const out = pooledZeros(segmentRowBytes);
+  const out = pooledZeros(segmentRowBytes + (segment.namedSlots?.length ?? 0));
   out[0] = 1;
   const state = segment.state === "ready" ? "free" : segment.state;
   out[1] = states.indexOf(state) + 1;
@@ -248,14 +258,15 @@ export function encodeSegmentRow(segment: Segment): Buffer {
   at = writeUint64(out, segment.lastPosition, at);
   at = writeUint64(out, segment.liveBytes, at);
   at = out.writeUInt32BE(segment.writtenBytes, at);
+  at += segment.namedSlots?.copy(out, at) ?? 0;
   at = out.writeUInt32BE(crc32(out.subarray(0, at)), at);
-  assert(at === segmentRowBytes);
+  assert(at === out.length);
   return out;
 }
 
 export function decodeSegmentRow(key: Buffer, value: Buffer): SegmentRow | null {
-  if (key.length !== 6 || value.length !== segmentRowBytes || value[0] !== 1) return null;
-  if (value.readUInt32BE(28) !== crc32(value.subarray(0, 28))) return null;
+  if (key.length !== 6 || value.length < segmentRowBytes || value[0] !== 1) return null;
+  if (value.readUInt32BE(value.length - 4) !== crc32(value.subarray(0, -4))) return null;
   const state = states[value[1]! - 1];
   if (state === undefined) return null;
   return {
@@ -265,6 +276,9 @@ export function decodeSegmentRow(key: Buffer, value: Buffer): SegmentRow | null 
     lastPosition: readUint64(value, 8),
     liveBytes: readUint64(value, 16),
     writtenBytes: value.readUInt32BE(24),
+    // The bitmap is kept, so it gets memory of its own and no part of a pool.
+    namedSlots:
+      state === "slots" ? Buffer.from(Uint8Array.from(value.subarray(28, -4)).buffer) : null,
   };
 }
 

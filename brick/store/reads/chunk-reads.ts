@@ -4,7 +4,7 @@ import type { SegmentFiles } from "../../log/segment-files.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import { DiskError } from "../../platform/platform.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
-import type { ChunkEntry } from "../index/store-keys.ts";
+import { type ChunkEntry, isSameLocation } from "../index/store-keys.ts";
 import { type ChunkRun, runsOf } from "./chunk-runs.ts";
 
 export type ChunkReadFault =
@@ -53,17 +53,20 @@ export class ChunkReads {
    * singly. `alone` reads one chunk; it is used if the index has no entry or a disk read fails.
    */
   async readTogether(
+    keys: readonly Buffer[],
     entries: readonly (ChunkEntry | null)[],
     alone: (at: number) => Promise<ChunkRead>,
   ): Promise<ChunksRead> {
     const whole = entries.map((entry) => (entry?.damaged ? null : entry));
     const bytes: (Buffer | null)[] = entries.map(() => null);
     const memory: Buffer[] = [];
+    const version = this.#index.storedVersion;
     const readRun = async (run: ChunkRun) => {
       const read = await this.inTurn(() => this.#readRun(run));
       if (read === null) return;
       memory.push(read);
       for (const at of run.members) {
+        if (!this.#index.isUnmoved(keys[at]!, entries[at]!, version)) continue;
         const { offsetBytes, lengthBytes } = entries[at]!;
         const from = offsetBytes - run.offsetBytes;
         assert(from >= 0 && from + lengthBytes <= read.length, "a run covers its chunks");
@@ -127,13 +130,11 @@ export class ChunkReads {
       if (bytes.length === lengthBytes && isIntact(key, bytes)) {
         return { ok: true, bytes };
       }
-      // The segment may have been recycled meanwhile, after the chunk was copied elsewhere.
-      if (!this.#index.isCurrent(entry)) {
-        const now = this.#index.find(key);
-        if (now === null) return { ok: false, fault: { code: "absent" } };
-        return this.#readNow(key, now);
-      }
     }
+    // The chunk may have been dropped or moved meanwhile, and its place used again.
+    const now = this.#index.find(key);
+    if (now === null) return { ok: false, fault: { code: "absent" } };
+    if (!isSameLocation(now, entry)) return this.#readNow(key, now);
     this.noteCorrupt(key, entry);
     return { ok: false, fault: { code: "corrupt" } };
   }
@@ -142,7 +143,7 @@ export class ChunkReads {
   noteCorrupt(key: Buffer, entry: ChunkEntry): void {
     const now = this.#index.find(key);
     if (now === null || now.damaged) return;
-    if (now.segment !== entry.segment || now.offsetBytes !== entry.offsetBytes) return;
+    if (!isSameLocation(now, entry)) return;
     this.#counters.corruptChunks += 1;
     this.#index.markDamaged(key, now);
     this.onDamaged(key);

@@ -143,8 +143,8 @@ export class OutboardFile {
   }
 
   /**
-   * Each 4 KiB page of the log has a slot for one hash: that of the slice which begins in the page.
-   * Only one slice can begin there, because record headers separate the chunks.
+   * Each 4 KiB page of a segment has space for one hash: that of the slice which begins in it.
+   * Only one slice can begin there, because chunks do not overlap.
    */
   #offsetOf({ segment, offsetBytes }: ChunkLocation): number {
     const page = Math.floor((segment * this.#segmentBytes + offsetBytes) / hashSliceBytes);

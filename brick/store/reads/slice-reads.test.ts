@@ -131,7 +131,9 @@ test("a chunk moved by the segment cleaner keeps its slice hashes", async () => 
   const kept = chunks[1]!;
   await readSlice(platform, store, kept, 0);
   for (const chunk of chunks.slice(0, 14)) if (chunk !== kept) store.chunks.drop(chunkKey(chunk));
-  const step = await store.upkeep.cleanStep(4 * MiB, 0.5);
+  store.checkpoint();
+  await store.checkpointed();
+  const step = await store.upkeep.cleanStep(4 * MiB, 0.5, "awaited");
   await turn();
   assert.equal(step.copiedBytes >= chunkBytes, true);
   assert.equal(await readSlice(platform, store, kept, 1), partBytes);
@@ -146,7 +148,9 @@ test("closing the store waits for slice hashes that are being moved", async () =
   await readSlice(platform, store, kept, 0);
   for (let left = 2 * turns; left > 0; left -= 1) await turn();
   for (const chunk of chunks.slice(0, 14)) if (chunk !== kept) store.chunks.drop(chunkKey(chunk));
-  await store.upkeep.cleanStep(4 * MiB, 0.5);
+  store.checkpoint();
+  await store.checkpointed();
+  await store.upkeep.cleanStep(4 * MiB, 0.5, "awaited");
   await store.close();
   const reopened = await openStore(platform);
   assert.equal(await readSlice(platform, reopened, kept, 1), partBytes);

@@ -25,6 +25,8 @@ interface SliceReadsDeps {
 interface Wanted {
   readonly key: Buffer;
   readonly entry: ChunkEntry;
+  /** `ChunkIndex.storedVersion` when the entry was found. */
+  readonly version: number;
   readonly first: number;
   readonly count: number;
 }
@@ -67,20 +69,22 @@ export class SliceReads {
     first: number,
     count: number,
   ): SliceRead | Promise<SliceRead> {
+    const version = this.#index.storedVersion;
     if (entry !== null && isFragmentLength(entry.lengthBytes)) {
-      return this.#readOfFragment({ key, entry, first, count });
+      return this.#readOfFragment({ key, entry, version, first, count });
     }
     if (entry === null || !isWithin(entry, first, count)) return absent;
-    const wanted = { key, entry, first, count };
+    const wanted = { key, entry, version, first, count };
     const outboard = this.#findOutboard(wanted);
     return this.#readSlicesNow(wanted, outboard) ?? this.#readSlicesLater(wanted, outboard);
   }
 
   /** One read gets the slices and the fragment's outboard. The caller must verify both. */
-  async #readOfFragment({ key, entry, first, count }: Wanted): Promise<SliceRead> {
+  async #readOfFragment(wanted: Wanted): Promise<SliceRead> {
+    const { key, entry, first, count } = wanted;
     const place = slicesInFragment(key, entry.lengthBytes, first, count);
     if (place === null || entry.damaged) return absent;
-    const rest = await this.#readPart(entry, place.fromBytes, entry.lengthBytes - place.fromBytes);
+    const rest = await this.#readPart(wanted, place.fromBytes, entry.lengthBytes - place.fromBytes);
     if (rest === null) return unread;
     const bytes = Buffer.from(rest.subarray(0, count * hashSliceBytes));
     const outboard = Buffer.from(rest.subarray(-place.tailBytes));
@@ -153,11 +157,11 @@ export class SliceReads {
     const { key, entry, first, count } = wanted;
     const known = outboard === "later" ? await this.#readStoredOutboard(key, entry) : outboard;
     if (known !== null) {
-      const bytes = await this.#readPart(entry, first * hashSliceBytes, count * hashSliceBytes);
+      const bytes = await this.#readPart(wanted, first * hashSliceBytes, count * hashSliceBytes);
       return bytes === null ? unread : { ok: true, outboard: known, bytes };
     }
     const { lengthBytes, damaged } = entry;
-    const whole = damaged ? null : await this.#readPart(entry, 0, lengthBytes);
+    const whole = damaged ? null : await this.#readPart(wanted, 0, lengthBytes);
     const found = whole === null ? null : this.#takeFromWhole(wanted, whole);
     if (found !== null) return found;
     // ChunkReads diagnoses the fault, and marks the chunk if it is damaged.
@@ -184,7 +188,11 @@ export class SliceReads {
   }
 
   /** Reads part of a chunk without verifying it. Null if it cannot be read now. */
-  async #readPart(entry: ChunkEntry, fromBytes: number, partBytes: number): Promise<Buffer | null> {
+  async #readPart(
+    { key, entry, version }: Wanted,
+    fromBytes: number,
+    partBytes: number,
+  ): Promise<Buffer | null> {
     const offsetBytes = entry.offsetBytes + fromBytes;
     const bytes = await this.#reads.inTurn(async () => {
       try {
@@ -194,8 +202,8 @@ export class SliceReads {
         return null;
       }
     });
-    // The segment may have been recycled during the read.
-    return bytes?.length === partBytes && this.#index.isCurrent(entry) ? bytes : null;
+    // The chunk's place may have been used again during the read.
+    return bytes?.length === partBytes && this.#index.isUnmoved(key, entry, version) ? bytes : null;
   }
 }
 

@@ -40,6 +40,10 @@ const shortForMs = 10_000;
 /** To avoid flapping, a full brick stays full until this share of a reserve step is free. */
 const spaceAgainSteps = 1 / 4;
 const spaceAgainBytesMax = 1 * GiB;
+/** While this share of the capacity is unwritten, keeping data in order matters more than space. */
+const roomyShare = 1 / 4;
+/** Where the file system limits the capacity, this share of it stays free for preallocation. */
+const preallocatedShare = 1 / 8;
 
 interface GaugeDeps {
   readonly clock: Clock;
@@ -49,6 +53,7 @@ interface GaugeDeps {
   readonly indexSpace: IndexSpace;
   /** Bytes that wait for the log. */
   queuedBytes(): number;
+  queuedSlotBytes(): number;
 }
 
 export class SpaceGauge {
@@ -104,9 +109,13 @@ export class SpaceGauge {
     return index.bytes + index.count * recordHeaderBytes;
   }
 
-  /** The bytes of the segments in use. */
+  /** The bytes of the segments in use, without their free slots. */
   logBytes(): number {
-    return this.#deps.segments.table.usedBytes();
+    return this.#deps.segments.table.usedBytes() - this.freeSlotBytes();
+  }
+
+  freeSlotBytes(): number {
+    return this.#deps.segments.table.slots.freeBytes;
   }
 
   /** How many bytes hosts may still write before a sweep must reclaim space. */
@@ -117,6 +126,24 @@ export class SpaceGauge {
   /** How many bytes the log can take before the cleaner must reclaim space. */
   unwrittenBytes(): number {
     return this.#deps.segments.claimableBytes("ordinary");
+  }
+
+  /** Like `unwrittenBytes`, but less if the file system would be full before that. */
+  reachableBytes(): number {
+    const { bytes, offeredBytes } = this.capacity;
+    if (bytes >= offeredBytes) return this.unwrittenBytes();
+    const leftBytes = (1 - preallocatedShare) * bytes - this.#deps.segments.table.usedBytes();
+    return Math.min(this.unwrittenBytes(), leftBytes);
+  }
+
+  isRoomy(): boolean {
+    return this.reachableBytes() >= roomyShare * this.capacity.bytes;
+  }
+
+  /** Whether the log can give a segment to slots without making writes wait for the cleaner. */
+  maySpareSegment(): boolean {
+    const { isDiskFull, table } = this.#deps.segments;
+    return !isDiskFull && this.unwrittenBytes() >= this.cleaningBandBytes() + table.segmentBytes;
   }
 
   /** Writes are throttled to the segment cleaner's pace when the log has less space than this. */
@@ -176,7 +203,7 @@ export class SpaceGauge {
     const { releasedBytes, hiddenBytes, roundMs } = this.garbage();
     const { hostBytes, upkeepBytes, stepBytes } = this.limits();
     const queuedBytes = this.#deps.queuedBytes();
-    const takenBytes = this.storedBytes() + queuedBytes;
+    const takenBytes = this.storedBytes() + queuedBytes + this.#deps.queuedSlotBytes();
     // Garbage from background work may exceed the hosts' limit, but must not stop their writes.
     const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);
     const leftBytes = endBytes - takenBytes;
@@ -202,6 +229,7 @@ export class SpaceGauge {
     // The cleaner may overdraw the log's space by one segment. Beyond that, a full disk stops it.
     const borrowedBytes = this.#isFull ? 0 : segments.table.segmentBytes;
     if (segments.isDiskFull && unwrittenBytes < -borrowedBytes) return true;
+    if (segments.table.slots.spareBytes >= segments.table.segmentBytes) return false;
     return !this.mayClean && this.garbage().releasedBytes < stepBytes / 2;
   }
 }

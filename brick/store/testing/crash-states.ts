@@ -180,6 +180,7 @@ function kindOf(event: TraceEvent): string {
 
 const areas: readonly (readonly [RegExp, string])[] = [
   [/^log\/segment-/, "segment"],
+  [/^log\/slots-/, "slots"],
   [/^superblock-/, "superblock"],
   [/\/log-\d+$/, "raft log"],
   [/\/state-[ab]$/, "raft state"],

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { chunkKey } from "../../chunk/key.ts";
+import { slotBytes } from "../../log/slot-table.ts";
 import type { Kv, Platform } from "../../platform/platform.ts";
 import { Prng } from "../../platform/prng.ts";
 import { KiB } from "../../sizes.ts";
@@ -21,7 +22,7 @@ export interface KnownChunk {
   readonly key: Buffer;
 }
 
-function chunkOf(seed: number, lengthBytes: number): KnownChunk {
+export function chunkOf(seed: number, lengthBytes: number): KnownChunk {
   const bytes = new Prng(seed).fill(Buffer.alloc(lengthBytes));
   return { seed, bytes, key: chunkKey(bytes) };
 }
@@ -82,11 +83,17 @@ export interface OpenStore {
   readonly counting: Counting;
 }
 
-export async function openStore(platform: StoryPlatform): Promise<OpenStore> {
+/** Segments of this size are too small for slots. */
+const smallSegmentBytes = 16 * KiB;
+
+export async function openStore(
+  platform: StoryPlatform,
+  segmentBytes = smallSegmentBytes,
+): Promise<OpenStore> {
   const counting = new Counting();
   const store = await Store.open(platform, {
-    capacityBytes: 12 * 16 * KiB,
-    segmentBytes: 16 * KiB,
+    capacityBytes: 12 * segmentBytes,
+    segmentBytes,
     diskFloorBytes: 0,
     participants: [counting],
     identity,
@@ -100,13 +107,15 @@ export class StoreStory implements Story {
   ackedRecord = 0;
   /** How many recoveries reported a torn tail. */
   readonly seen: { tornTails: number };
+  readonly segmentBytes: number;
 
-  constructor(seen = { tornTails: 0 }) {
+  constructor(segmentBytes = smallSegmentBytes, seen = { tornTails: 0 }) {
+    this.segmentBytes = segmentBytes;
     this.seen = seen;
   }
 
   copy(): StoreStory {
-    const story = new StoreStory(this.seen);
+    const story = new StoreStory(this.segmentBytes, this.seen);
     for (const [seed, fate] of this.chunks) story.chunks.set(seed, { ...fate });
     story.submittedRecord = this.submittedRecord;
     story.ackedRecord = this.ackedRecord;
@@ -152,7 +161,7 @@ export class StoreStory implements Story {
   }
 
   async recover(platform: StoryPlatform, what: string, isWhole = false): Promise<Recovered> {
-    const opened = await openStore(platform);
+    const opened = await openStore(platform, this.segmentBytes);
     await this.verify(opened, what);
     assert.ok(!isWhole || !opened.store.tornTail, `${what}: nothing was torn`);
     const story = this.afterCrash(opened);
@@ -184,6 +193,9 @@ export class StoreStory implements Story {
     const space = store.space();
     assert.deepEqual([space.chunkCount, space.chunkBytes], [chunkCount, chunkBytes], what);
     assert.ok(store.gauge.storedBytes() <= store.gauge.logBytes(), `${what}: more than the log`);
+    if (this.segmentBytes < slotBytes) return;
+    const { damagedRanges } = await store.upkeep.scrubStep(Number.POSITIVE_INFINITY);
+    assert.deepEqual(damagedRanges, [], `${what}: a slot is taken, but holds no chunk`);
   }
 
   /** After a restart, unanswered writes count as done if they are found. */
@@ -230,6 +242,7 @@ export class StoreWork {
     const prng = this.#prng;
     for (let burst = 0; burst < count; burst += 1) {
       await this.makeSpace();
+      if (this.#story.segmentBytes > slotBytes) this.put(chunkOf(prng.uint32(), slotBytes));
       for (let left = prng.between(1, 4); left > 0; left -= 1) {
         if (prng.chance(0.2)) this.putAgain();
         else if (prng.chance(0.5)) this.put();

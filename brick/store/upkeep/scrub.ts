@@ -6,7 +6,7 @@ import type { Segment } from "../../log/segment.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { SegmentReader } from "../../log/segment-reader.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
-import { visitPairs } from "../../platform/kv-batch.ts";
+import { type Slot, slotBytes } from "../../log/slot-table.ts";
 import {
   type Clock,
   DiskError,
@@ -18,16 +18,13 @@ import { ShortTurns } from "../../platform/short-turns.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
 import {
   type ChunkEntry,
-  decodeChunkEntry,
   decodeScrubPosition,
   encodeScrubPosition,
-  indexEnd,
-  indexStart,
-  readChunkKey,
   type ScrubPosition,
   scrubKvKey,
 } from "../index/store-keys.ts";
 import type { ChunkReads } from "../reads/chunk-reads.ts";
+import { type CheckedSlot, checkSlots, slotsFrom } from "../slots/slot-reader.ts";
 
 export interface ScrubStep {
   /** Log bytes examined. */
@@ -35,16 +32,14 @@ export interface ScrubStep {
   chunksVerified: number;
   /** Indexed chunks that can no longer be read. */
   damagedKeys: Buffer[];
-  /** Ranges of the log that were written but hold no whole batch. */
+  /** Ranges of the log that were written but hold no whole batch, and damaged slots. */
   damagedRanges: { segment: number; fromBytes: number; toBytes: number }[];
   /** The end was reached; the next step starts from the beginning. */
   finished: boolean;
 }
 
-const indexEntriesPerRead = 1024;
-
 /**
- * Reads the whole log, segment by segment, and checks every chunk against its key. It works in
+ * Reads log and slots, segment by segment, and checks every chunk against its key. It works in
  * steps, so that the caller sets the pace. A pass takes days, so checkpoints keep its position:
  * otherwise a brick that restarts often would never check the end of its log.
  */
@@ -53,6 +48,8 @@ export class Scrub {
   readonly #deps: { segments: SegmentTable; files: SegmentFiles; index: ChunkIndex; kv: Kv };
   readonly #reads: ChunkReads;
   readonly #turns: ShortTurns;
+  /** Damaged slots whose chunks the next step looks for. */
+  readonly #suspects: Slot[] = [];
   #segment: number;
   #epoch: number;
   #atBytes: number;
@@ -80,6 +77,11 @@ export class Scrub {
     return [{ key: scrubKvKey, value: encodeScrubPosition(this.#checkedTo) }];
   }
 
+  /** Reports damaged slots. Only a search of the whole index can tell which chunks they held. */
+  suspect(slots: readonly Slot[]): void {
+    for (const { segment, offsetBytes } of slots) this.#suspects.push({ segment, offsetBytes });
+  }
+
   /** Examines about `budgetBytes`. Only one step at a time. */
   async step(budgetBytes: number): Promise<ScrubStep> {
     const step: ScrubStep = {
@@ -96,6 +98,10 @@ export class Scrub {
         this.#atBytes = 0;
         step.finished = true;
         break;
+      }
+      if (segment.state === "slots") {
+        await this.#walkSlots(segment, budgetBytes, step);
+        continue;
       }
       // Scrub only what is flushed, not a commit that is still being written.
       const endBytes = segment.flushedBytes;
@@ -114,6 +120,11 @@ export class Scrub {
         step.scannedBytes += endBytes - fromBytes;
         this.#atBytes = endBytes;
       }
+    }
+    for (const slot of this.#suspects.splice(0)) {
+      if (!this.#deps.segments.slots.isNamed(slot)) continue;
+      const { segment, offsetBytes: fromBytes } = slot;
+      step.damagedRanges.push({ segment, fromBytes, toBytes: fromBytes + slotBytes });
     }
     await this.#findDamagedEntries(step);
     this.#checkedTo = { segment: this.#segment, epoch: this.#epoch, offsetBytes: this.#atBytes };
@@ -135,6 +146,24 @@ export class Scrub {
       this.#atBytes = 0;
     }
     return best;
+  }
+
+  /** Only slots with a chunk are read, and count as scanned. */
+  async #walkSlots(segment: Segment, budgetBytes: number, step: ScrubStep): Promise<void> {
+    const note = (checked: CheckedSlot[]) => {
+      step.scannedBytes += checked.length * slotBytes;
+      step.chunksVerified += checked.length;
+      this.suspect(checked.filter(({ entry }) => entry === null));
+      for (const { key, entry } of checked) if (entry?.damaged) this.#reads.onDamaged(key);
+    };
+    while (this.#atBytes < segment.flushedBytes && step.scannedBytes < budgetBytes) {
+      const first = { segment: segment.number, offsetBytes: this.#atBytes };
+      const slots = slotsFrom(first, budgetBytes - step.scannedBytes);
+      await checkSlots(this.#deps, slots, note, this.#turns);
+      this.#atBytes += slots.length * slotBytes;
+    }
+    // Free slots cost a little too, so that one step cannot pass all segments of a large brick.
+    step.scannedBytes += batchAlignBytes;
   }
 
   async #walk(
@@ -224,20 +253,7 @@ export class Scrub {
   /** Searches the whole index for chunks in damaged ranges, whose record headers may be lost. */
   async #findDamagedEntries(step: ScrubStep): Promise<void> {
     if (step.damagedRanges.length === 0) return;
-    const { index, kv } = this.#deps;
-    const suspects: Buffer[] = index.dirtyKeys();
-    for (let start: Buffer | null = indexStart; start !== null; ) {
-      const pairs = await kv.scan({ start, end: indexEnd, limit: indexEntriesPerRead });
-      start = visitPairs(pairs, indexEntriesPerRead, (bytes, _keyAt, valueAt, endAt) => {
-        const entry = decodeChunkEntry(bytes, valueAt, endAt);
-        if (entry === null || !inRanges(entry, step)) return;
-        suspects.push(readChunkKey(bytes, valueAt));
-      });
-    }
-    for (const key of suspects) {
-      await index.load([key]);
-      const entry = index.find(key);
-      if (entry === null || !inRanges(entry, step)) continue;
+    for await (const { key, entry } of this.#deps.index.search((found) => inRanges(found, step))) {
       if (entry.damaged) {
         this.#reads.onDamaged(key);
         continue;

@@ -9,7 +9,7 @@ import {
   type RecordChunk,
   recordType,
 } from "../../log/batch-format.ts";
-import type { Log, LogIdentity, RecordLocation } from "../../log/log.ts";
+import type { LogIdentity, RecordLocation } from "../../log/log.ts";
 import type { Segment } from "../../log/segment.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { SegmentReader } from "../../log/segment-reader.ts";
@@ -17,16 +17,17 @@ import type { SegmentTable } from "../../log/segment-table.ts";
 import { type Clock, DiskError, type DiskFile } from "../../platform/platform.ts";
 import { ShortTurns } from "../../platform/short-turns.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
-import { type ChunkEntry, chunkEntry } from "../index/store-keys.ts";
+import { type ChunkEntry, chunkEntry, isSameLocation } from "../index/store-keys.ts";
 import type { ChunkReads } from "../reads/chunk-reads.ts";
 import type { OutboardFile } from "../reads/outboard-file.ts";
+import type { SlotWriter } from "../slots/slot-writer.ts";
 
 interface CleanerDeps {
   clock: Clock;
   segments: SegmentTable;
   files: SegmentFiles;
   index: ChunkIndex;
-  log: Log;
+  writer: SlotWriter;
   reads: ChunkReads;
   outboardFile: OutboardFile;
 }
@@ -48,7 +49,7 @@ interface ReadChunk {
 }
 
 /** A live chunk, with its index entry as of `version` (see `ChunkIndex.storedVersion`). */
-interface LiveChunk extends ReadChunk {
+interface LiveChunk extends Omit<ReadChunk, "offsetBytes"> {
   readonly entry: ChunkEntry;
   readonly version: number;
 }
@@ -93,6 +94,17 @@ export class SegmentCleaner {
     this.#turns = new ShortTurns(deps.clock);
   }
 
+  /** Whether the cleaner is in the middle of a segment. */
+  get isBusy(): boolean {
+    return this.#segment !== null;
+  }
+
+  /** Whether there is a segment to clean with at most this many live bytes. */
+  hasSegment(liveBytesMax: number): boolean {
+    const segments = this.#deps.segments.byNumber.values();
+    return chooseSegmentToClean(segments, liveBytesMax, this.#uncleanable) !== null;
+  }
+
   /**
    * Reads about `budgetBytes`, and starts no segment with more than `liveBytesMax` of live data.
    * Only one step at a time.
@@ -107,7 +119,7 @@ export class SegmentCleaner {
       const chunks = await this.#readChunks(segment, reader, budgetBytes);
       const live = await this.#verified(segment, await this.#findLive(segment, chunks));
       // Append all copies in one turn, so that they share one batch and one flush.
-      const copied = await Promise.all(live.map((found) => this.#copy(segment, found)));
+      const copied = await Promise.all(live.map((found) => this.copy(found)));
       for (const { chunk } of live) step.copiedBytes += chunk.lengthBytes;
       reader.end();
       return !copied.includes(false);
@@ -198,9 +210,9 @@ export class SegmentCleaner {
     await index.findMany(keys, (nth, entry) => {
       const { chunk, offsetBytes, body } = chunks[nth]!;
       if (entry === null || entry.damaged || !isAt(entry, segment, offsetBytes)) return;
-      live.push({ chunk, offsetBytes, body, entry, version: index.storedVersion });
+      live.push({ chunk, body, entry, version: index.storedVersion });
     });
-    return live.sort((a, b) => a.offsetBytes - b.offsetBytes);
+    return live.sort((a, b) => a.entry.offsetBytes - b.entry.offsetBytes);
   }
 
   /** The chunks whose bytes match their keys. The others are reported as damaged. */
@@ -210,7 +222,7 @@ export class SegmentCleaner {
       const { chunk, body } = found;
       if (isIntact(chunk.key, body)) whole.push(found);
       else {
-        const entry = this.#entryNow(segment, found);
+        const entry = this.#entryNow(found);
         if (entry !== null) this.#deps.reads.noteCorrupt(Buffer.from(chunk.key), entry);
       }
       if (this.#turns.spend(body.length)) await this.#turns.next();
@@ -218,29 +230,30 @@ export class SegmentCleaner {
     return segment.epoch === this.#epoch ? whole : [];
   }
 
-  /** Resolves to false if there is no space for the copy. */
-  #copy(segment: Segment, found: LiveChunk): Promise<boolean> {
-    const { index, log, outboardFile } = this.#deps;
+  /** Moves a verified chunk. Resolves to false if there is no space for the copy. */
+  copy(found: LiveChunk): Promise<boolean> {
+    const { index, writer, outboardFile } = this.#deps;
     // The key is copied, because the reader's memory is reused.
     const key = Buffer.from(found.chunk.key);
     const moved: RecordChunk = { ...found.chunk, key, offsetBytes: 0 };
     const pointTo = (location: RecordLocation) => {
       assert(location.lengthBytes === moved.lengthBytes, "a copy is as long as its chunk");
-      const now = this.#entryNow(segment, found);
+      const now = this.#entryNow(found);
       if (now === null || now.damaged) return;
-      assert(location.segment !== segment.number, "a copy leaves the segment that is cleaned");
+      assert(location.segment !== now.segment, "a copy leaves the segment that is cleaned");
       const entry = { ...chunkEntry(moved, location), owner: now.owner, gcEpoch: now.gcEpoch };
       outboardFile.move(key, now, entry);
       index.set(keyName(key), entry, now);
     };
     return new Promise((resolve) => {
-      log.append({
+      writer.append({
         type: recordType.chunk,
         parts: [found.body],
         bodyBytes: moved.lengthBytes,
         chunk: moved,
         claim: "cleaning",
         stream: 0,
+        isUpkeep: true,
         done: (location) => {
           if (location !== null) pointTo(location);
           resolve(location !== null);
@@ -250,9 +263,9 @@ export class SegmentCleaner {
   }
 
   /** The chunk's current index entry, or null if the chunk has since been dropped or moved. */
-  #entryNow(segment: Segment, found: LiveChunk): ChunkEntry | null {
+  #entryNow(found: LiveChunk): ChunkEntry | null {
     const now = this.#deps.index.findAgain(found.chunk.key, found.entry, found.version);
-    return now !== null && isAt(now, segment, found.offsetBytes) ? now : null;
+    return isSameLocation(now, found.entry) ? now : null;
   }
 }
 

@@ -5,11 +5,9 @@ export interface GcOptions {
   readonly releasedShare: number;
   /** A brick requests GC for any amount of garbage this long after its last request. */
   readonly idleMs: number;
-  /** The segment cleaner's read rate limit while most of the space is free. */
+  /** The segment cleaner's read rate limit on a brick at rest. */
   readonly cleaningBytesPerSecond: number;
-  /**
-   * The cleaner's rate limit when the log is nearly full. In between, the limit rises gradually.
-   */
+  /** The cleaner's rate limit when the log is short. It has none while writes wait. */
   readonly cleaningUrgentBytesPerSecond: number;
   /** Map records per step of marking, and index entries per step of sweeping. */
   readonly markPageRecords: number;

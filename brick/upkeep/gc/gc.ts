@@ -22,6 +22,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { GarbageEstimate } from "../../store/space/space-gauge.ts";
 import type { Store } from "../../store/store.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
+import { Cleaning } from "./cleaning.ts";
 import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
 import { GarbageLedger, type GarbageTotals, roundMsMin } from "./garbage-ledger.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";
@@ -127,7 +128,9 @@ export class Gc {
     deps.store.gauge.garbage = () => this.#recentEstimate();
     this.#serve();
     this.#sweeping = deps.workers.add("sweep", () => this.#sweep());
-    this.#cleaning = deps.workers.add("cleaner", (worker) => this.#sweeper.cleanSegments(worker));
+    const isSweeping = () => this.#sweeper.isSweeping;
+    const cleaning = new Cleaning({ ...shared, clock: deps.platform.clock, isSweeping });
+    this.#cleaning = deps.workers.add("cleaner", (worker) => cleaning.step(worker));
     this.onState(deps.state());
   }
 

@@ -3,25 +3,12 @@ import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isCheckDue, sweepBefore } from "../../cluster/epochs.ts";
 import { pendingChunkNames } from "../../map/replica/pending-changes.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
-import { Throughput } from "../../metrics/throughput.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
-import type { Worker } from "../../platform/workers.ts";
-import { type BrickNumber, MiB } from "../../sizes.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { PassPace } from "../../store/upkeep/marks.ts";
 import type { GcOptions } from "./gc-options.ts";
-import { cleaningBytesPerSecond, cleaningUrgencyAt, liveShareMaxAt } from "./pace.ts";
-
-const cleaningStepBytes = 1 * MiB;
-/** While the log is busy, the cleaning waits this long. */
-const busyMs = 50;
-/** While no segment is worth cleaning, the cleaning waits this long. */
-const idleMs = 500;
-/** The shorter wait that applies while the log is nearly full and being written. */
-const urgentIdleMs = 100;
-/** The write rate is measured over about this time. */
-const burstMs = 1500;
 
 interface SweepDeps {
   readonly platform: Platform;
@@ -36,22 +23,21 @@ interface SweepDeps {
   urgency(): number;
 }
 
-/** Checks this brick's marks, drops the chunks that have none, and cleans their log segments. */
+/** Checks this brick's marks, and drops the chunks that have none. */
 export class Sweeper {
   /** The GC epoch whose liveness marks this brick's last sweep used. */
   sweptEpoch = 0;
   /** The result of the last check of marks. */
   checked: { epoch: number; hasPassed: boolean } | undefined;
   #isSweeping = false;
-  /** The cleaner is in the middle of a segment. */
-  #isCleaning = false;
-  /** The log's write rate, excluding the cleaner's own writes. */
-  readonly #written = new Throughput(burstMs);
-  #writtenBytes = 0;
   readonly #deps: SweepDeps;
 
   constructor(deps: SweepDeps) {
     this.#deps = deps;
+  }
+
+  get isSweeping(): boolean {
+    return this.#isSweeping;
   }
 
   /** Returns the cutoff GC epoch: chunks not protected since then are garbage. Null if unknown. */
@@ -131,51 +117,5 @@ export class Sweeper {
         begunMs = platform.clock.nowMs();
       },
     };
-  }
-
-  /** One step of cleaning segments. Returns how long to wait after it. */
-  async cleanSegments(worker: Worker): Promise<number> {
-    const { store, options } = this.#deps;
-    const { gauge, upkeep } = store;
-    const unwrittenBytes = gauge.unwrittenBytes();
-    const bandBytes = gauge.cleaningBandBytes();
-    const { capacityBytes } = store.space();
-    const urgency = cleaningUrgencyAt({ capacityBytes, unwrittenBytes, bandBytes });
-    const isAwaited = unwrittenBytes < bandBytes;
-    const writtenPerSecond = this.#writtenPerSecond();
-    if (!isAwaited) gauge.mayClean = true;
-    if (urgency === 0 && store.queuedBytes > 0) return busyMs;
-    // Unless space is urgent, wait for the sweep: it may drop chunks that the cleaner would copy.
-    if (urgency < 1 && this.#isSweeping) return busyMs;
-    // Segments with no live data left need no copying, only a checkpoint.
-    if (urgency === 1 && !this.#isCleaning && upkeep.hasEmptySegment()) {
-      store.checkpoint();
-      if ((await upkeep.recycle()) > 0) return 0;
-      if (this.#deps.isClosed()) return 0;
-    }
-    const liveShareMax = liveShareMaxAt(urgency, isAwaited);
-    const step = await upkeep.cleanStep(cleaningStepBytes, liveShareMax);
-    if (this.#deps.isClosed()) return 0;
-    this.#isCleaning = !step.isIdle && !step.isSegmentEmpty;
-    gauge.mayClean = !isAwaited || !step.isIdle;
-    if (step.isSegmentEmpty) store.checkpoint();
-    if (!this.#isCleaning) await upkeep.recycle();
-    if (step.isIdle) return urgency === 1 && writtenPerSecond > 0 ? urgentIdleMs : idleMs;
-    worker.noteProgress();
-    if (isAwaited) return 0;
-    const { cleaningBytesPerSecond: atEase, cleaningUrgentBytesPerSecond: short } = options;
-    const bytesPerSecond = cleaningBytesPerSecond({ atEase, short }, urgency, writtenPerSecond);
-    return Math.max(options.pauseMs, (step.readBytes / bytesPerSecond) * 1000);
-  }
-
-  /** Returns the write rate up to the previous call, then records the bytes written since. */
-  #writtenPerSecond(): number {
-    const { platform, store } = this.#deps;
-    const nowMs = platform.clock.nowMs();
-    const perSecond = this.#written.bytesPerSecond(nowMs);
-    const writtenBytes = store.counters.logBytesWritten - store.counters.cleanerCopiedBytes;
-    this.#written.add(nowMs, writtenBytes - this.#writtenBytes);
-    this.#writtenBytes = writtenBytes;
-    return perSecond;
   }
 }

@@ -37,7 +37,7 @@ function startPut(store: Store, bytes: Buffer): { result: PutResult | null } {
 
 test("a restart after a kill flushes the old process's writes before it acknowledges any", async () => {
   const { world, store, machine } = await begin();
-  const bytes = Buffer.alloc(64 * KiB, "written and not flushed");
+  const bytes = Buffer.alloc(60 * KiB, "written and not flushed");
   machine.disk.dials.slowness = 100;
   const first = startPut(store, bytes);
   await world.runFor(12);
@@ -61,11 +61,13 @@ test("every start has a new boot number, after a kill or a power cut", async () 
 });
 
 test("a failed flush stops the brick, and the waiting write is not answered", async () => {
-  const { world, store, machine } = await begin();
-  const put = startPut(store, Buffer.alloc(64 * KiB, "never durable"));
-  // Only the flush of the current segment fails, not those of segments prepared for later.
-  machine.disk.fault = (call, path) =>
-    call === "sync" && path === "log/segment-00000001" ? "EIO" : null;
-  await world.runFor(1000);
-  assert.deepEqual([put.result, machine.running], [null, false]);
+  // Only the flush of the record or the slot fails, not those of segments prepared for later.
+  for (const failing of ["log/segment-00000001", "log/slots-"]) {
+    const { world, store, machine } = await begin();
+    const put = startPut(store, Buffer.alloc(64 * KiB, "never durable"));
+    machine.disk.fault = (call, path) =>
+      call === "sync" && path.startsWith(failing) ? "EIO" : null;
+    await world.runFor(1000);
+    assert.deepEqual([put.result, machine.running], [null, false]);
+  }
 });

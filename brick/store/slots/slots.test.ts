@@ -1,0 +1,270 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { chunkKey } from "../../chunk/key.ts";
+import { noOwner, type Owner } from "../../chunk/owner.ts";
+import { slotBytes } from "../../log/slot-table.ts";
+import { StoppedStore } from "../../rescue/stopped-store.ts";
+import type { Store } from "../store.ts";
+import { settle } from "../testing/crash-states.ts";
+import { interceptFiles } from "../testing/slot-recording.ts";
+import { openStore } from "../testing/store-story.ts";
+import { DiskImage, TracePlatform } from "../testing/trace-disk.ts";
+import { decodeSlotRecord, encodeSlotRecord } from "./slot-record.ts";
+
+const origin = { branch: 1, grain: 1, firstSector: 0, sequence: 1 };
+const bytesOf = (number: number) => Buffer.alloc(slotBytes, number);
+const keyOf = (number: number) => chunkKey(bytesOf(number));
+
+/** A store with four slots in a segment, whose disk calls a test can hold up. */
+class Scene {
+  readonly platform: TracePlatform;
+  store!: Store;
+  readonly #before: DiskImage;
+  #held: { calls: RegExp; until: Promise<void> } | null = null;
+
+  private constructor(image: DiskImage) {
+    this.#before = image;
+    this.platform = new TracePlatform(image);
+    interceptFiles(this.platform.disk, (call, path) =>
+      this.#held?.calls.test(`${call} ${path}`) ? this.#held.until : null,
+    );
+  }
+
+  static async open(image = new DiskImage()): Promise<Scene> {
+    const scene = new Scene(image);
+    await scene.restart();
+    return scene;
+  }
+
+  async restart(): Promise<void> {
+    this.platform.kill();
+    this.#held = null;
+    this.store = (await openStore(this.platform, 4 * slotBytes)).store;
+  }
+
+  /** Holds up the matching calls until the result is called. */
+  hold(calls: RegExp): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#held = { calls, until: promise };
+    return resolve;
+  }
+
+  async put(numbers: number[], owner = noOwner): Promise<void> {
+    const putting = numbers.map(
+      (number) =>
+        new Promise((done) => {
+          this.store.chunks.put(keyOf(number), bytesOf(number), origin, done, { owner });
+        }),
+    );
+    for (const result of await Promise.all(putting))
+      assert.partialDeepStrictEqual(result, { ok: true });
+  }
+
+  /** Drops the chunks, and makes a checkpoint. */
+  free(...numbers: number[]): Promise<void> {
+    for (const number of numbers) this.store.chunks.drop(keyOf(number));
+    this.store.checkpoint();
+    return this.store.checkpointed();
+  }
+
+  async evacuate(): Promise<void> {
+    for (let step = 0; step < 8; step += 1) await this.store.upkeep.cleanStep(1, 0, "awaited");
+  }
+
+  /** The disk after a power cut, with the index of `indexFrom` if that is given. */
+  image(indexFrom?: DiskImage): DiskImage {
+    const image = this.#before.copy();
+    for (const event of this.platform.events) image.note(event);
+    if (indexFrom !== undefined) image.kv.clear();
+    for (const [key, value] of indexFrom?.kv ?? []) image.kv.set(key, value);
+    return image.afterPowerCut(() => false);
+  }
+
+  /** The chunks that puts would deduplicate against. Each of them must be readable. */
+  async stored(): Promise<number[]> {
+    const numbers = [...Array(12).keys()].filter((number) => this.store.chunks.has(keyOf(number)));
+    for (const number of numbers) assert.ok((await this.store.chunks.read(keyOf(number))).ok);
+    return numbers;
+  }
+}
+
+async function turns(): Promise<void> {
+  for (let turn = 0; turn < 10; turn += 1) await settle();
+}
+
+function placeOf({ files }: { files: Map<string, Buffer> }, number: number) {
+  const [path, file] = [...files].find(([, bytes]) => bytes.includes(bytesOf(number)))!;
+  assert.match(path, /^log\/slots-/);
+  return { path, bytes: file.subarray(file.indexOf(bytesOf(number))) };
+}
+
+test("a record of slots has the documented bytes", () => {
+  const location = { segment: 2, epoch: 3, offsetBytes: slotBytes, lengthBytes: slotBytes };
+  const keys = [Buffer.alloc(32, 0xaa), Buffer.alloc(32, 0xbb)];
+  const body = encodeSlotRecord(location, keys);
+  assert.equal(body.toString("hex"), `000000020000000300010000${"a".repeat(64)}${"b".repeat(64)}`);
+  const second = { key: keys[1], location: { ...location, offsetBytes: 2 * slotBytes } };
+  assert.deepEqual(decodeSlotRecord(body), [{ key: keys[0], location }, second]);
+});
+
+test("an older or missing index is not believed about a slot that was used again", async () => {
+  const scene = await Scene.open();
+  await scene.put([1, 2, 3, 4]);
+  await scene.free();
+  const older = scene.image();
+  await scene.free(1, 2);
+  await scene.put([5]);
+  scene.hold(/write log.segment/);
+  void scene.put([6]);
+  await turns();
+  for (const index of [older, new DiskImage()]) {
+    const again = await Scene.open(scene.image(index));
+    assert.deepEqual([await again.stored(), again.store.space().chunkCount], [[3, 4, 5], 3]);
+    await again.free();
+    assert.deepEqual((await Scene.open(again.image())).platform.lines, []);
+  }
+});
+
+test("a slot is used again only once the superblock has the checkpoint that freed it", async () => {
+  for (const restarts of [false, true]) {
+    const scene = await Scene.open();
+    await scene.put([1, 2, 3, 4]);
+    await scene.free();
+    const older = scene.image();
+    scene.hold(/write superblock/);
+    void scene.free(1, 2, 3, 4);
+    await turns();
+    if (restarts) await scene.restart();
+    await scene.put([5]);
+    const again = await Scene.open(scene.image(older));
+    assert.deepEqual(await again.stored(), restarts ? [2, 3, 4, 5] : [1, 2, 3, 4, 5]);
+  }
+});
+
+test("a store without its index does not open once a segment of slots was recycled", async () => {
+  const scene = await Scene.open();
+  await scene.put([1]);
+  await scene.free(1);
+  await scene.evacuate();
+  assert.equal(await scene.store.upkeep.recycle(), 1);
+  await scene.put([2]);
+  await assert.rejects(Scene.open(scene.image(new DiskImage())), /index_damaged \(missing\)/);
+});
+
+test("a start flushes the slots of a killed process before it relies on them", async () => {
+  const scene = await Scene.open();
+  scene.hold(/sync log.slots/);
+  void scene.put([1]);
+  await turns();
+  await scene.restart();
+  assert.deepEqual(await scene.stored(), [1]);
+  assert.deepEqual(await (await Scene.open(scene.image())).stored(), [1]);
+});
+
+test("reads that are overtaken by the reuse of their slot find no damage", async () => {
+  const scene = await Scene.open();
+  const { chunks, counters } = scene.store;
+  await scene.put([1, 2, 3, 4]);
+  await chunks.slices.read(keyOf(1), 0, 1);
+  const release = scene.hold(/read log.slots/);
+  const whole = chunks.read(keyOf(1));
+  const many = chunks.readMany([keyOf(1), keyOf(2)]);
+  const slice = chunks.slices.read(keyOf(1), 0, 1);
+  await scene.free(1);
+  await scene.put([5]);
+  release();
+  assert.deepEqual(await whole, { ok: false, fault: { code: "absent" } });
+  assert.deepEqual(
+    [...(await many).reads, await slice].map(({ ok }) => ok),
+    [false, true, false],
+  );
+  assert.equal(counters.corruptChunks, 0);
+});
+
+test("a chunk that moves keeps the owner and the fate that it has by then", async () => {
+  const scene = await Scene.open();
+  const { chunks, gauge } = scene.store;
+  const owner = 7 as Owner;
+  await scene.put([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16], owner);
+  await scene.free(4, 8, 12, 16);
+  const release = scene.hold(/write log.slots/);
+  const moving = scene.evacuate();
+  await turns();
+  chunks.protect(keyOf(2), 8 as Owner);
+  chunks.drop(keyOf(3));
+  release();
+  await moving;
+  assert.equal(await scene.store.upkeep.recycle(), 1);
+  assert.deepEqual([chunks.ownerOf(keyOf(1)), chunks.ownerOf(keyOf(2))], [owner, noOwner]);
+  assert.deepEqual(await scene.stored(), [1, 2, 5, 6, 7, 9, 10, 11]);
+  assert.equal(gauge.freeSlotBytes(), slotBytes);
+});
+
+test("a damaged slot is found by a replay or the scrub, is not moved, and is healed", async () => {
+  const scene = await Scene.open();
+  await scene.put([1, 2, 3, 4]);
+  await scene.put([5, 6]);
+  const image = scene.image();
+  for (const disk of [image, scene.platform]) placeOf(disk, 1).bytes[9]! ^= 1;
+  assert.deepEqual((await Scene.open(image)).store.damagedAtOpen, [keyOf(1)]);
+  await scene.free(2, 3, 4);
+  assert.deepEqual((await scene.store.upkeep.scrubStep(2 ** 30)).damagedKeys, [keyOf(1)]);
+  await scene.evacuate();
+  assert.equal(scene.store.counters.cleanerCopiedBytes, 2 * slotBytes);
+  await scene.put([1]);
+  assert.deepEqual(await scene.stored(), [1, 5, 6]);
+  assert.deepEqual((await scene.store.upkeep.scrubStep(2 ** 30)).damagedRanges, []);
+});
+
+test("a lost file of slots costs only its chunks", async () => {
+  const scene = await Scene.open();
+  await scene.put([1]);
+  await scene.free();
+  const image = scene.image();
+  image.names.delete(placeOf(image, 1).path);
+  const again = await Scene.open(image);
+  assert.deepEqual((await again.store.upkeep.scrubStep(2 ** 30)).damagedKeys, [keyOf(1)]);
+  await again.free(1);
+  await again.put([1]);
+  assert.deepEqual(await again.stored(), [1]);
+});
+
+test("a chunk goes to the log if a new segment takes long", async () => {
+  const scene = await Scene.open();
+  await turns();
+  scene.hold(/sync log.segment-00000002/);
+  const putting = scene.put([1]);
+  await turns();
+  scene.platform.fireTimers();
+  await putting;
+  assert.deepEqual([await scene.stored(), scene.store.counters.slotBytesWritten], [[1], 0]);
+});
+
+test("a full file system adds no slots, and the free ones are still used", async () => {
+  const scene = await Scene.open();
+  await scene.put([1, 2, 3, 4, 5, 6, 7, 8]);
+  await scene.free(1, 2);
+  scene.platform.freeBytes = 0;
+  await scene.put([9, 10]);
+  assert.deepEqual([scene.store.isFileSystemFull, scene.store.gauge.freeSlotBytes()], [true, 0]);
+  assert.deepEqual(await (await Scene.open(scene.image())).stored(), [3, 4, 5, 6, 7, 8, 9, 10]);
+});
+
+test("a rescue finds chunks in slots by the index, by their records, or by hashes alone", async () => {
+  const scene = await Scene.open();
+  await scene.put([1, 2]);
+  await scene.free();
+  await scene.put([3]);
+  const bare = scene.image(new DiskImage());
+  bare.names.delete("log/segment-00000001");
+  for (const image of [scene.image(), bare]) {
+    // The row of the stand-in for the map is no real map record.
+    image.kv.delete("\x02\x01");
+    const platform = new TracePlatform(image);
+    const emptyKv = () => new TracePlatform().disk.openKv("");
+    const { disk } = platform;
+    const files = { ...disk, copyKv: disk.openKv, emptyKv, salvageKv: () => assert.fail() };
+    const stopped = await StoppedStore.open(platform, files, null);
+    for (const number of [1, 2, 3]) assert.ok(await stopped.read(keyOf(number)), `${number}`);
+  }
+});

@@ -1,0 +1,208 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant breaks a rule of docs/internals/slots.md. */
+export const slotMutants: readonly Mutant[] = [
+  ...inFile("brick/store/store-crash.slow.test.ts", [
+    {
+      name: "slots: replay believes a record without hashing its slot",
+      file: "brick/store/slot-replay.ts",
+      text: "hashed[at]!.key.equals(chunk.key)",
+      instead: "true",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: a torn slot counts as damage",
+      file: "brick/store/slot-replay.ts",
+      text: "position < this.#lastPositions.get(boot)!",
+      instead: "true",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: a put is answered before its slot is durable",
+      file: "brick/store/slots/slot-writer.ts",
+      text: "alongside: written,",
+      instead: "",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: a slot is not flushed",
+      file: "brick/store/slots/slot-writer.ts",
+      text: "await file.sync();",
+      instead: "",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: a put is answered before its record is durable",
+      file: "brick/store/slots/slot-writer.ts",
+      text: "this.#deps.log.append({",
+      instead:
+        "void written.then(() => this.#answer({ ...write, records: write.records.splice(0) }, true));\n" +
+        "this.#deps.log.append({",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: a dropped slot is free at once",
+      file: "brick/log/slot-table.ts",
+      text: "this.#dropped.push(slot);",
+      instead: 'this.#set(slot, "free");',
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: a checkpoint frees slots that were dropped after it began",
+      file: "brick/log/slot-table.ts",
+      text: "of this.#collecting.splice(0)",
+      instead: "of [...this.#collecting.splice(0), ...this.#dropped.splice(0)]",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: replay leaves the slot free",
+      file: "brick/log/slot-table.ts",
+      text: 'this.#set(slot, "named");',
+      instead: 'if (!this.isFree(slot)) this.#set(slot, "named");',
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: a checkpoint saves held slots as named",
+      file: "brick/store/segment-rows.ts",
+      text: "      : segment;",
+      instead:
+        ": { ...segment, namedSlots: segment.namedSlots && Buffer.from([[0, 1, 2].reduce((bits, at) =>\n" +
+        " segments.slots.isFree({ segment: segment.number, offsetBytes: at << 16 })\n" +
+        " ? bits : bits | (128 >> at), 0), 0]) };",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: a file's new name is not made durable",
+      file: "brick/log/segment-files.ts",
+      text: "await this.#disk.syncFolder(logFolder);",
+      instead: "",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+    {
+      name: "slots: the log writes to a file with the name of slots",
+      file: "brick/store/recycle.ts",
+      text: "await files.setKind(segment.number, false);",
+      instead: "",
+      scenario: "no power cut in the life of slots loses a chunk or a slot",
+    },
+  ]),
+  ...inFile("brick/store/slots/slots.test.ts", [
+    {
+      name: "slots: an older index is believed",
+      file: "brick/store/store.ts",
+      text: "checkpoint.slotGeneration < superblock.slotGeneration",
+      instead: "false",
+      scenario: "an older or missing index is not believed about a slot that was used again",
+    },
+    {
+      name: "slots: a slot is free before the superblock says so",
+      file: "brick/store/checkpoints.ts",
+      text: "this.#deps.saveSlotGeneration(slot",
+      instead:
+        "this.#deps.segments.slots.freeCollected();\n" + "this.#deps.saveSlotGeneration(slot",
+      scenario: "a slot is used again only once the superblock has the checkpoint that freed it",
+    },
+    {
+      name: "slots: a start frees slots without the superblock",
+      file: "brick/store/store.ts",
+      text: " || slotGeneration !== superblock.slotGeneration",
+      instead: "",
+      scenario: "a slot is used again only once the superblock has the checkpoint that freed it",
+    },
+    {
+      name: "slots: a store opens without its index after recycling",
+      file: "brick/store/store-open.ts",
+      text: "superblock.recycled > 0",
+      instead: "false",
+      scenario: "a store without its index does not open once a segment of slots was recycled",
+    },
+    {
+      name: "slots: a start relies on unflushed slots",
+      file: "brick/store/slot-replay.ts",
+      text: "await this.#sync(segment.number);",
+      instead: "",
+      scenario: "a start flushes the slots of a killed process before it relies on them",
+    },
+    {
+      name: "slots: a read takes a reused slot for damage",
+      file: "brick/store/reads/chunk-reads.ts",
+      text: 'if (now === null) return { ok: false, fault: { code: "absent" } };',
+      instead: 'if (now === null) return { ok: false, fault: { code: "corrupt" } };',
+      scenario: "reads that are overtaken by the reuse of their slot find no damage",
+    },
+    {
+      name: "slots: a read returns the bytes of a reused slot",
+      file: "brick/store/index/chunk-index.ts",
+      text: "return isSameLocation(this.find(key), entry);",
+      instead: "return true;",
+      scenario: "reads that are overtaken by the reuse of their slot find no damage",
+    },
+    {
+      name: "slots: a move undoes a claim",
+      file: "brick/store/upkeep/segment-cleaner.ts",
+      text: "owner: now.owner",
+      instead: "owner: found.entry.owner",
+      scenario: "a chunk that moves keeps the owner and the fate that it has by then",
+    },
+    {
+      name: "slots: the slot of a needless copy leaks",
+      file: "brick/store/slots/slot-writer.ts",
+      text: "if (!slots.isNamed(location)) slots.drop(location);",
+      instead: "",
+      scenario: "a chunk that moves keeps the owner and the fate that it has by then",
+    },
+    {
+      name: "slots: the scrub passes over damage",
+      file: "brick/store/upkeep/scrub.ts",
+      text: "this.suspect(checked.filter(({ entry }) => entry === null));",
+      instead: "",
+      scenario: "a damaged slot is found by a replay or the scrub, is not moved, and is healed",
+    },
+    {
+      name: "slots: a rescue needs the records",
+      file: "brick/rescue/stopped-store.ts",
+      text: "checkpoint === null || mayLack || read.damagedRanges > 0",
+      instead: "false",
+      scenario: "a rescue finds chunks in slots by the index, by their records, or by hashes alone",
+    },
+  ]),
+  ...inFile("brick/upkeep/gc/cleaning.slow.test.ts", [
+    {
+      name: "slots: small chunks cannot get free slots",
+      file: "brick/store/store-upkeep.ts",
+      text: "evacuator.begin();",
+      instead: "{}",
+      scenario: "what fits is never refused when the size of chunks changes, also after a restart",
+    },
+    {
+      name: "slots: free slots do not count after a start",
+      file: "brick/store/space/space-gauge.ts",
+      text: "segments.table.slots.spareBytes >= segments.table.segmentBytes",
+      instead: "false",
+      scenario: "a brick whose capacity was lowered gathers its slots, and takes what fits",
+    },
+    {
+      name: "slots: a whole MiB shares its run",
+      file: "brick/store/slots/slot-writer.ts",
+      text: "if (fillsRun(queue, at))",
+      instead: "if (false)",
+      scenario: "a volume that is overwritten in MiB blocks keeps one disk write and read for each",
+    },
+    {
+      name: "slots: the cleaner copies while the log has space",
+      file: "brick/upkeep/gc/cleaning.ts",
+      text: "if (!isWanted) return pauseMs;",
+      instead: "",
+      scenario:
+        "the cleaner copies nothing while chunks arrive and the log has space, and cleans at rest",
+    },
+    {
+      name: "slots: a brick at rest keeps its garbage",
+      file: "brick/upkeep/gc/cleaning.ts",
+      text: ">= restMs",
+      instead: "< 0",
+      scenario:
+        "the cleaner copies nothing while chunks arrive and the log has space, and cleans at rest",
+    },
+  ]),
+];
