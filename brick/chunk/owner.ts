@@ -25,7 +25,21 @@ export interface OwnedKey {
  * from a memory snapshot repeats its random numbers.
  */
 export function newOwner(prng: Prng, { version }: { readonly version: number }): Owner {
-  return (prng.uint32() >>> 11) * 2 ** 32 + ((prng.uint32() ^ version) >>> 0);
+  return (prng.uint32() >>> 11 || 1) * 2 ** 32 + ((prng.uint32() ^ version) >>> 0);
+}
+
+/**
+ * What stands for a reference without an owner, in marks and in the puts of fragments. It lets a
+ * brick tell compaction whether several grains name a chunk. No owner is this small, so no release
+ * matches it.
+ */
+export function grainTagOf({ branch, grain }: { branch: number; grain: number }): Owner {
+  return Math.imul(Math.imul(branch, 0x85ebca6b) ^ grain, 0x9e3779b1) >>> 0 || 1;
+}
+
+/** Whether a release can ever name this owner. */
+export function isReleasable(owner: Owner): boolean {
+  return owner >= 2 ** 32;
 }
 
 /** The owner of a stored chunk after a claim: a second owner makes it shared. */

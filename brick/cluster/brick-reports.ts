@@ -14,6 +14,8 @@ export interface SpacePressure {
   readonly releasedBytes: number;
   /** Overwritten bytes inside live chunks (all copies), in the shards this brick leads. */
   readonly hiddenBytes: number;
+  /** What compaction has to copy or free in those shards (placement/debt.ts). */
+  readonly debtBytes?: number | undefined;
   /** The bytes that the brick's last garbage collection sweep freed. */
   readonly lastSweptBytes: number;
   /** The brick is short of space, and may have to throttle writes at any moment. */

@@ -3,9 +3,9 @@ import type { SpacePressure } from "./brick-reports.ts";
 import { type BrickRecord, type ClusterState, isReachable } from "./cluster-state.ts";
 
 /**
- * A brick cannot tell which of its chunks are garbage: only the address map knows, and that is on
- * other bricks. So each brick reports the garbage that its shards have created, and estimates its
- * own part from the cluster's total (docs/internals/space.md).
+ * A brick cannot tell which parts of its chunks are overwritten: only the address map knows, and
+ * that is on other bricks. So each primary reports the hidden bytes of its shards, and each brick
+ * estimates its own part from the cluster's total (docs/internals/space.md).
  */
 
 export type GarbageBytes = Pick<SpacePressure, "storedBytes" | "releasedBytes" | "hiddenBytes">;
@@ -27,15 +27,14 @@ export const noPressure: SpacePressure = {
 };
 
 /**
- * The fractions of the cluster's stored bytes that are garbage: in unreferenced chunks (`released`)
- * and in overwritten parts of live chunks (`hidden`). Their sum is at most 1. `own` holds current
- * values for brick `self`, whose report in the cluster state lags.
+ * The fraction of the cluster's stored bytes that lies in overwritten parts of live chunks. `own`
+ * holds current values for brick `self`, whose report in the cluster state lags.
  */
-export function garbageShares(
+export function hiddenShareOf(
   { bricks }: ClusterState,
   self: BrickNumber = 0,
   own: GarbageBytes = noPressure,
-): { released: number; hidden: number } {
+): number {
   let sum = sums.get(bricks);
   if (sum === undefined) {
     sum = Object.values(bricks).map(reportOf).reduce(added, noPressure);
@@ -45,8 +44,7 @@ export function garbageShares(
   const storedBytes = Math.max(1, sum.storedBytes - reported.storedBytes + own.storedBytes);
   const releasedBytes = sum.releasedBytes - reported.releasedBytes + own.releasedBytes;
   const hiddenBytes = sum.hiddenBytes - reported.hiddenBytes + own.hiddenBytes;
-  const released = Math.min(1, releasedBytes / storedBytes);
-  return { released, hidden: Math.min(1 - released, hiddenBytes / storedBytes) };
+  return Math.max(0, Math.min(storedBytes - releasedBytes, hiddenBytes)) / storedBytes;
 }
 
 function reportOf(brick: BrickRecord | undefined): GarbageBytes {
@@ -96,15 +94,13 @@ export function writableBytesOf(brick: BrickRecord): number {
 const sweepsAheadMax = 6;
 
 /**
- * The fraction of the brick's capacity that would be free after GC, excluding the reserve (its
- * "slack"). Negative if partly overwritten chunks fill part of the reserve. `releasedShare` is from
- * `garbageShares`.
+ * The bytes that would be free after GC, excluding the reserve: the brick's "slack". Negative if
+ * partly overwritten chunks fill part of the reserve.
  */
-export function unnamedShareOf(brick: BrickRecord, releasedShare: number): number {
-  const { reserveBytes, storedBytes, throttled, lastSweptBytes } = brick.pressure ?? noPressure;
+export function slackBytesOf({ capacityBytes, pressure = noPressure }: BrickRecord): number {
+  const { reserveBytes, storedBytes, releasedBytes, throttled, lastSweptBytes } = pressure;
   // The estimate may be too high, since deduplicated chunks may still be in use. While writes are
-  // throttled, trust only what GC really frees, or chunks would never be split to reclaim space.
+  // throttled, trust only what GC really frees, or compaction would never reclaim space.
   const provenBytes = throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;
-  const namedBytes = storedBytes - Math.min(releasedShare * storedBytes, provenBytes);
-  return 1 - (reserveBytes + namedBytes) / Math.max(1, brick.capacityBytes);
+  return capacityBytes - reserveBytes - storedBytes + Math.min(releasedBytes, provenBytes);
 }

@@ -71,7 +71,7 @@ export class VolumeCipher {
     fromBytes: number,
   ): Buffer | null {
     const range = chunkRangeOf(extent);
-    if (extent.keyDomain !== this.domain || range === null) return null;
+    if (extent.keyDomain !== this.domain) return null;
     const units = wholeUnits(range, from, to);
     const start = (units.firstSector - range.startSector) * sectorBytes - fromBytes;
     const end = start + (units.endSector - units.firstSector) * sectorBytes;
@@ -93,9 +93,7 @@ export function rangeToDecrypt(
   firstSector: number,
   endSector: number,
 ): { extent: Extent; wanted: Wanted } {
-  const range = chunkRangeOf(extent);
-  if (range === null) return { extent, wanted: { firstSector, endSector } };
-  const { startSector, stopSector } = range;
+  const { startSector, stopSector } = chunkRangeOf(extent);
   const whole = { ...extent, firstSector: startSector, sectorCount: extent.chunkSectors };
   const from = Math.max(firstSector, extent.firstSector);
   const to = Math.min(endSector, extent.firstSector + extent.sectorCount);
@@ -103,9 +101,11 @@ export function rangeToDecrypt(
   return { extent: { ...whole, chunkSector: 0 }, wanted };
 }
 
-/** The sectors of the grain that the extent's whole chunk covers; null if they exceed the grain. */
-function chunkRangeOf(extent: Extent): { startSector: number; stopSector: number } | null {
+/**
+ * The sectors of the grain that the extent's whole chunk would cover. They may exceed the grain:
+ * compaction packs whole units from several places into one chunk.
+ */
+function chunkRangeOf(extent: Extent): { startSector: number; stopSector: number } {
   const startSector = extent.firstSector - extent.chunkSector;
-  const stopSector = startSector + extent.chunkSectors;
-  return startSector < 0 || stopSector > sectorsPerGrain ? null : { startSector, stopSector };
+  return { startSector, stopSector: startSector + extent.chunkSectors };
 }

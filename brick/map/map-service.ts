@@ -52,7 +52,7 @@ export class MapService {
   /** The last GC epoch whose mark phase this brick finished as the shard's primary. */
   markedIn: (replica: Replica) => number | undefined = () => undefined;
   /** Called when a commit changes a record of a complete replica. */
-  onReplaced: ReplicaEffects["replaced"] = () => {};
+  readonly onReplaced: ReplicaEffects["replaced"][] = [];
   /** Called for every commit of every replica. */
   readonly onCommit: ((replica: Replica, entry: Entry) => void)[] = [];
   /** Persists the replicas in the brick's store. */
@@ -285,7 +285,9 @@ export class MapService {
     return {
       counters: this.counters,
       bitmapBudget: { leftBytes: bitmapBytesMax },
-      replaced: (replica, record) => this.onReplaced(replica, record),
+      replaced: (replica, record) => {
+        for (const callback of this.onReplaced) callback(replica, record);
+      },
       committed: (replica, entry) => {
         for (const callback of this.onCommit) callback(replica, entry);
       },

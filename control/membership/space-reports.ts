@@ -52,10 +52,18 @@ function hasChanged(known: SpacePressure, reported: SpacePressure, capacityBytes
   const wantedBytes = ({ fileSystem }: SpacePressure) => fileSystem?.wantedBytes ?? 0;
   const hasGrown = Math.abs(wantedBytes(known) - wantedBytes(reported)) >= stepBytes;
   if (hasGrown || known.fileSystem?.id !== reported.fileSystem?.id) return true;
-  const sizes = ["reserveBytes", "storedBytes", "releasedBytes", "hiddenBytes"] as const;
-  // Always commit a drop to zero, or an idle cluster would keep showing a small stale value.
-  const isGone = (size: (typeof sizes)[number]) => reported[size] === 0 && known[size] > 0;
+  const sizes = [
+    "reserveBytes",
+    "storedBytes",
+    "releasedBytes",
+    "hiddenBytes",
+    "debtBytes",
+  ] as const;
   if (reported.throttled && Math.abs(known.lastSweptBytes - reported.lastSweptBytes) >= stepBytes)
     return true;
-  return sizes.some((size) => Math.abs(known[size] - reported[size]) >= stepBytes || isGone(size));
+  return sizes.some((size) => {
+    const [before = 0, now = 0] = [known[size], reported[size]];
+    // Always commit a drop to zero, or an idle cluster would keep showing a small stale value.
+    return Math.abs(before - now) >= stepBytes || (now === 0 && before > 0);
+  });
 }

@@ -34,9 +34,8 @@ import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
 import { Refill } from "../../brick/upkeep/repair/refill.ts";
 import { Repair } from "../../brick/upkeep/repair/repair.ts";
 import { Coder } from "../../brick/upkeep/rewrite/coder.ts";
-import { Defrag } from "../../brick/upkeep/rewrite/defrag.ts";
-import type { DefragOptions } from "../../brick/upkeep/rewrite/defrag-options.ts";
-import { Splitter } from "../../brick/upkeep/rewrite/splitter.ts";
+import { Compactor } from "../../brick/upkeep/rewrite/compactor.ts";
+import type { RewriteOptions } from "../../brick/upkeep/rewrite/rewrite-options.ts";
 import { MapWalk } from "../../brick/upkeep/walk/map-walk.ts";
 import type { VolumeOptions } from "../../brick/volume/options.ts";
 import { Volumes } from "../../brick/volume/portal/volumes.ts";
@@ -115,7 +114,7 @@ export interface NodeOptions {
   readonly build?: string;
   /** Set if a package runs the brick, so that `endisk upgrade` can restart it. */
   readonly installation?: Installation | undefined;
-  readonly defragOptions?: Partial<DefragOptions>;
+  readonly rewriteOptions?: Partial<RewriteOptions>;
   readonly hooks?: VolumeHooks;
   readonly applyEntry?: typeof applyEntry;
   /** Overrides where restores read their backups; the default is through `backupWorker`. */
@@ -379,20 +378,21 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   store.watchSpace(nudge);
   const { fileSystemId = "" } = options;
   store.gauge.capacity.othersWantedBytes = () => wantedByOthers(state(), self, fileSystemId);
-  const splitter = new Splitter(deps);
-  const gc = new Gc({
+  const rewriting = {
+    ...deps,
+    isRepairing: () => repair.isCopying,
+    options: options.rewriteOptions ?? {},
+  };
+  const compactor = new Compactor({ ...rewriting, sweptEpoch: () => gc.sweptEpoch });
+  const gc: Gc = new Gc({
     ...deps,
     nudge,
     suspect,
-    hiddenBytes: () => splitter.hiddenBytes,
-    isHiddenCounted: () => splitter.isCounted,
+    compactor,
     options: options.gcOptions ?? {},
   });
   addFlattener({ ...deps, isMarking: (replica) => gc.isMarking(replica) });
-  const isInOrder = () => repair.pendingShards().length === 0;
-  const defrag = new Defrag({ ...deps, isInOrder, options: options.defragOptions ?? {} });
-  const isRepairing = () => repair.isCopying;
-  const coder = new Coder({ ...deps, isRepairing, options: options.defragOptions ?? {} });
+  const coder = new Coder(rewriting);
   backups = new Backups({
     ...deps,
     random,
@@ -415,8 +415,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     volumes,
     mirrors,
     walk,
-    splitter,
-    defrag,
+    compactor,
     coder,
     repair,
     backups,

@@ -92,8 +92,8 @@ export const codedReadMutants: readonly Mutant[] = [
     {
       name: "compression: a rewrite confuses a compressed chunk with its stored bytes",
       file: "brick/upkeep/rewrite/rewrite-plan.ts",
-      text: "plainKeyOf(extent).equals(plainKeyOf(source))",
-      instead: "extent.key.equals(source.key)",
+      text: "keyName(plainKeyOf(extent))",
+      instead: "keyName(extent.key)",
       scenario: "a host that writes the very bytes of a compressed chunk reads them back",
     },
     {

@@ -7,6 +7,7 @@ import { codeRuleMutants } from "./code-rule-mutants.ts";
 import { codeUpkeepMutants } from "./code-upkeep-mutants.ts";
 import { codedReadMutants } from "./coded-read-mutants.ts";
 import { commandMutants } from "./command-mutants.ts";
+import { compactionMutants } from "./compaction-mutants.ts";
 import { csiMutants } from "./csi-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
@@ -102,6 +103,7 @@ export const mutants: readonly Mutant[] = [
   ...hostileStoreMutants,
   ...storeMutants,
   ...slotMutants,
+  ...compactionMutants,
   ...spaceMutants,
   ...statusMutants,
   ...operatorMutants,

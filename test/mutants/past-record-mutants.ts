@@ -119,13 +119,13 @@ const dropping = inFile("brick/upkeep/gc/unread-records.test.ts", [
   },
 ]);
 
-const rewriting = inFile("test/sim/upkeep/defrag.test.ts", [
+const rewriting = inFile("test/sim/upkeep/compaction.test.ts", [
   {
     name: "a grain is stored twice because a snapshot needs its old chunks",
     file: "brick/upkeep/rewrite/grain-rewriter.ts",
-    text: "records: movedRecords(at, chunks) };",
-    instead: "records: movedRecords(at, chunks).slice(0, 1) };",
-    scenario: "a grain is defragmented under a snapshot, and nothing is stored twice",
+    text: "movedRecords(at, chunks, records) };",
+    instead: "movedRecords(at, chunks, records).slice(0, 1) };",
+    scenario: "a grain is compacted under a snapshot, and nothing is stored twice",
   },
 ]);
 

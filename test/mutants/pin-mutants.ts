@@ -83,13 +83,13 @@ export const pinMutants: readonly Mutant[] = [
       scenario: "removing a brick unpins its volumes, including deleted ones",
     },
   ]),
-  ...inFile("test/sim/upkeep/defrag.test.ts", [
+  ...inFile("test/sim/upkeep/compaction.test.ts", [
     {
       name: "grains are rewritten without the pinned brick",
       file: "brick/cluster/placement/redundancy.ts",
       text: "pins: [...new Set(all.flatMap(({ pins }) => pins))]",
       instead: "pins: []",
-      scenario: "grains are not defragmented while the brick with the pinned copy is down",
+      scenario: "grains are not compacted while the brick with the pinned copy is down",
     },
   ]),
   ...inFile("test/sim/rules/recovery.test.ts", [

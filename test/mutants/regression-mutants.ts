@@ -96,7 +96,8 @@ export const regressionMutants: Mutant[] = [
     text: "return isSettled && ",
     instead: 'return purpose === "overwrite" && isSettled && ',
     caughtBy: ["brick/store/space/space-gauge.test.ts"],
-    scenario: "a store without garbage refuses splits that have used up their step of the reserve",
+    scenario:
+      "a store without garbage refuses rewrites that have used up their step of the reserve",
   },
   {
     name: "regression: local copies fill one brick of a large machine",

@@ -343,48 +343,48 @@ const copying = inFile("test/sim/rules/copies.test.ts", [
   },
 ]);
 
-const defragmenting = inFile("test/sim/upkeep/defrag.test.ts", [
+const compacting = inFile("test/sim/upkeep/compaction.test.ts", [
   {
     name: "a grain is rewritten over newer writes",
     file: "brick/upkeep/rewrite/rewrite-plan.ts",
-    text: "if (sectorCount <= 0 || !isFrom(extent, part.source)) continue;",
-    instead: "if (sectorCount <= 0) continue;",
-    scenario: "a write to a grain that is being defragmented is kept",
+    text: "byName.get(sourceName(source)) ?? []",
+    instead: "extents",
+    scenario: "a write to a grain that is being compacted is kept",
   },
   {
     name: "a grain is rewritten over uncommitted entries",
     file: "brick/map/replica/upkeep-changes.ts",
     text: "records.length === 0 || isGrainChanging(replica, branch, grain)",
     instead: "records.length === 0",
-    scenario: "defragmentation never maps a chunk that was stored two GC epochs ago",
+    scenario: "compaction never maps a chunk that was stored two GC epochs ago",
   },
   {
     name: "a rewritten chunk is mapped however old it is",
     file: "brick/map/replica/upkeep-changes.ts",
     text: '  if (isTooOld(gcEpoch, replica.effects.gcEpoch())) return "stale";\n',
     instead: "",
-    scenario: "defragmentation never maps a chunk that was stored two GC epochs ago",
+    scenario: "compaction never maps a chunk that was stored two GC epochs ago",
   },
   {
     name: "a rewritten chunk counts as protected when it is mapped, not when it was stored",
     file: "brick/upkeep/rewrite/grain-rewriter.ts",
-    text: "this.#updateMap(task.at, stored, gcEpoch)",
-    instead: "this.#updateMap(task.at, stored, Math.max(gcEpoch, this.#deps.state().gcEpoch))",
-    scenario: "a defragmented chunk that took two GC epochs to store is stored again",
+    text: "this.#updateMap(at, stored, gcEpoch)",
+    instead: "this.#updateMap(at, stored, this.#deps.state().gcEpoch)",
+    scenario: "a compacted chunk that took two GC epochs to store is stored again",
   },
   {
-    name: "defragmentation maps what was unmapped in a grain",
+    name: "compaction maps what was unmapped in a grain",
     file: "brick/upkeep/rewrite/rewrite-plan.ts",
-    text: "const sectorCount = Math.min(endOf(part), endOf(extent)) - firstSector;",
-    instead: "const sectorCount = endOf(chunk) - firstSector;",
-    scenario: "unmapped sectors of a defragmented grain stay unmapped",
+    text: "last.firstSector + last.sectorCount === next.firstSector &&",
+    instead: "",
+    scenario: "unmapped sectors of a compacted grain stay unmapped",
   },
   {
     name: "a rewritten chunk is on one brick",
     file: "brick/upkeep/rewrite/grain-rewriter.ts",
     text: "const wanted = { copies, degradedWrites: false };",
     instead: "const wanted = { copies: 1, degradedWrites: false };",
-    scenario: "a defragmented chunk is mapped only once all its copies are stored",
+    scenario: "a compacted chunk is mapped only once all its copies are stored",
   },
   {
     name: "a gateway reports a lost chunk without asking the map again",
@@ -399,8 +399,8 @@ const ciphertext = inFile("brick/upkeep/rewrite/rewrite-plan.slow.test.ts", [
   {
     name: "sectors that were encrypted alone become part of a unit",
     file: "brick/upkeep/rewrite/rewrite-plan.ts",
-    text: "!present.every((extent) => keepsUnits(extent, span))",
-    instead: "present.length < 0",
+    text: "if (source.keyDomain === undefined) return [0,",
+    instead: "if (source.keyDomain !== -1) return [0,",
     scenario: "rewrites preserve every version of a grain, encrypted or not, and free old chunks",
   },
 ]);
@@ -572,7 +572,7 @@ export const ruleMutants: readonly Mutant[] = [
   ...indexing,
   ...copying,
   ...filling,
-  ...defragmenting,
+  ...compacting,
   ...ciphertext,
   ...levelling,
 ];

@@ -21,9 +21,9 @@ export const scaleMutants: readonly Mutant[] = [
   ...inFile("test/sim/rules/views.test.ts", [
     {
       name: "scale: a new primary reads its shard separately to count hidden bytes",
-      file: "brick/upkeep/rewrite/splitter.ts",
-      text: "isShort() ? pageRecordsShort : pageRecordsDefault",
-      instead: "pageRecordsShort",
+      file: "brick/upkeep/rewrite/compactor.ts",
+      text: "mayRun: isLeadConfirmed,",
+      instead: "mayRun: isLeadConfirmed, pageRecords: 128,",
       scenario: "a new primary reads its shard once, for both repair and the count of hidden bytes",
     },
   ]),

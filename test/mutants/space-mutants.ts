@@ -1,6 +1,5 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-const nearlyFull = "a nearly full cluster accepts small overwrites without long waits";
 const trimmed = "a trim under a snapshot frees no space, and status names the snapshot";
 
 /**
@@ -86,19 +85,12 @@ export const spaceMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/upkeep/overwrite.long.test.ts", [
     {
-      name: "space: chunks are never split",
-      file: "brick/upkeep/rewrite/split-rule.ts",
-      text: "if (slack >= splitSlackMax) return false;",
-      instead: "if (slack >= -1) return false;",
-      scenario: nearlyFull,
-    },
-    {
       name: "space: hidden bytes count as used",
       file: "brick/store/space/space-gauge.ts",
       text: "this.storedBytes() - releasedBytes - hiddenBytes",
       instead: "this.storedBytes() - releasedBytes",
       scenario:
-        "with ample space, partly overwritten chunks count as reclaimable but are not split",
+        "with ample space, partly overwritten chunks count as reclaimable but are not compacted",
     },
     {
       name: "space: what a rollback's volume has covered is kept",
@@ -106,14 +98,6 @@ export const spaceMutants: readonly Mutant[] = [
       text: "entry.value.extents.filter(isCovered)",
       instead: "entry.value.extents.filter(isCovered).slice(0, 0)",
       scenario: "a nearly full cluster accepts overwrites after a rollback's snapshots are deleted",
-    },
-    {
-      name: "space: shared chunks are split",
-      file: "brick/store/chunk-store.ts",
-      text: "entry?.owner === noOwner",
-      instead: "entry?.gcEpoch === -1",
-      scenario:
-        "partly overwritten chunks that a copy shares are not split, as that would cost space",
     },
   ]),
   ...inFile("test/sim/upkeep/full-cluster.long.test.ts", [
@@ -260,9 +244,9 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: what a snapshot keeps of a trim counts as free",
-      file: "brick/map/replica/apply-entry.ts",
-      text: "if (old.generation > generation ||",
-      instead: "if (old.generation >= 0 ||",
+      file: "brick/upkeep/gc/releaser.ts",
+      text: 'cause === "unmap" ? 1 : partBytesOf(extent)',
+      instead: "partBytesOf(extent)",
       scenario: "a trim under a snapshot frees no space, and status names the snapshot",
     },
   ]),
@@ -279,7 +263,7 @@ export const spaceMutants: readonly Mutant[] = [
       file: "brick/store/space/space-gauge.ts",
       text: "const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);",
       instead: "const endBytes = Math.min(upkeepBytes, hostBytes);",
-      scenario: "splits may use one more step of the reserve after hosts have been stopped",
+      scenario: "rewrites may use one more step of the reserve after hosts have been stopped",
     },
   ]),
   ...inFile("control/snapshots.test.ts", [
@@ -307,15 +291,6 @@ export const spaceMutants: readonly Mutant[] = [
       text: 'if (release === "deleted") this.#pastSpace.noteChange();',
       instead: "",
       scenario: "a rollback has the space of snapshots recounted at once, not a minute later",
-    },
-  ]),
-  ...inFile("brick/upkeep/rewrite/split-walk.test.ts", [
-    {
-      name: "space: a new primary counts all bytes that were ever hidden",
-      file: "brick/upkeep/rewrite/split-walk.ts",
-      text: "Math.min(0, guessBytesMax - hiddenByHostsBytes);",
-      instead: "0;",
-      scenario: "a new primary caps its estimate of reclaimable bytes until its first scan ends",
     },
   ]),
   ...inFile("control/membership/membership.test.ts", [

@@ -67,13 +67,13 @@ export const walkMutants: Mutant[] = [
       scenario: "one entry relocates several chunks of one record, on every replica",
     },
   ]),
-  ...inFile("test/sim/upkeep/defrag.test.ts", [
+  ...inFile("test/sim/upkeep/compaction.test.ts", [
     {
-      name: "walk: defragmentation does not use idle moments",
-      file: "brick/upkeep/rewrite/defrag.ts",
-      text: " && share.quietMs() < momentMs",
+      name: "walk: compaction does not use idle moments",
+      file: "brick/upkeep/rewrite/compactor.ts",
+      text: "share.quietMs() >= quietMsMin ||",
       instead: "",
-      scenario: "a volume that is written once a second is defragmented between the writes",
+      scenario: "a volume that is written once a second is compacted between the writes",
     },
   ]),
 ];

@@ -5,7 +5,7 @@ import { SimCluster } from "./sim-cluster.ts";
 
 /**
  * Measures the cost of a 64 KiB read by the number of chunks in its grain, before and after
- * defragmentation: `node test/sim/grain-reads.ts`. Three bricks run in one process on simulated
+ * compaction: `node test/sim/grain-reads.ts`. Three bricks run in one process on simulated
  * disks and network. The result is the real CPU time of all three.
  */
 
@@ -23,7 +23,7 @@ async function measure(chunks: number): Promise<string> {
     copies: 2,
     // Disable the chunk cache, so that every read goes to a brick's store. Map records stay cached.
     memory: { chunkCacheBytes: 0 },
-    defragOptions: { chunksMin: 2, idleMs: 20_000 },
+    rewriteOptions: { compactAfterMs: 20_000 },
   });
   const { world } = cluster;
   await cluster.create();
@@ -58,9 +58,9 @@ async function measure(chunks: number): Promise<string> {
     return entries.reduce((sum, { bytes }) => sum + bytes.length, 0) / entries.length;
   };
   const aged = { us: await cost(), bytes: recordBytes() };
-  const defraggedGrains = () =>
-    [...cluster.nodes.values()].reduce((sum, { defrag }) => sum + defrag.counters.grains, 0);
-  if (chunks > 1) await world.runUntil(() => defraggedGrains() === grains, answerMsMax);
+  const compactedGrains = () =>
+    [...cluster.nodes.values()].reduce((sum, { compactor }) => sum + compactor.counters.grains, 0);
+  if (chunks > 1) await world.runUntil(() => compactedGrains() === grains, answerMsMax);
   const after = { us: await cost(), bytes: recordBytes() };
   const cells = [chunks, aged.us.toFixed(0), aged.bytes];
   return [...cells, after.us.toFixed(0), after.bytes].map((cell) => `${cell}`.padStart(9)).join("");

@@ -76,7 +76,7 @@ function summary(report: SimulationReport): string {
     ...(report.tenant === null ? [] : [`project: ${JSON.stringify(report.tenant)}`]),
     `faults: ${report.reboots} reboots, ${happened.join(", ")}; loss ${dials.lossChance}, duplicates ${dials.duplicateChance}, reordering ${dials.reorderChance}`,
     ...(report.gc === null ? [] : [`garbage: ${JSON.stringify(report.gc)}`]),
-    `chunk bytes copied after reboots ${report.copiedBytes}, settled ${report.settleBytes}; map bytes transferred ${report.transferBytes}; grains defragmented ${report.defraggedGrains}`,
+    `chunk bytes copied after reboots ${report.copiedBytes}, settled ${report.settleBytes}; map bytes transferred ${report.transferBytes}; grains compacted ${report.compactedGrains}`,
   ].join("\n");
 }
 

@@ -2,7 +2,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
 import { isSpaceComing } from "../space-freed.ts";
 import { strandedBricks } from "./fair-share.ts";
-import { type Crowd, clusterUsedShare, isCrowded, isLasting } from "./placement.ts";
+import { isLasting } from "./placement.ts";
 
 /**
  * What the lack of space on some bricks means for the others (docs/internals/space.md). A brick
@@ -82,25 +82,13 @@ export function areBricksFull(state: ClusterState, copies: number): boolean {
   return hopeful.length < Math.min(copies, counted.length);
 }
 
-/** A replica this full stops getting small chunks embedded in its map log entries. */
-const crowdedReplica: Crowd = { least: 5 / 8, above: 1 / 8, aboveFree: 1 / 8 };
-
-/** Cached by the state's immutable `bricks` table, because every small write needs it. */
-const avoided = new WeakMap<ClusterState["bricks"], ReadonlySet<BrickNumber>>();
-
 /**
  * Whether small chunks may be embedded in the map log entries sent to these replicas. If not, they
  * are stored like large chunks, which can be throttled and placed on emptier bricks.
  */
 export function takeInlineChunks(state: ClusterState, replicas: readonly BrickNumber[]): boolean {
-  let bricks = avoided.get(state.bricks);
-  if (bricks === undefined) {
-    const usedShare = clusterUsedShare(state);
-    const isAvoided = (brick: BrickRecord) =>
-      brick.pressure?.short === true || isCrowded(brick, usedShare, crowdedReplica);
-    const all = Object.values(state.bricks);
-    bricks = new Set(all.filter(isAvoided).map(({ number }) => number));
-    avoided.set(state.bricks, bricks);
-  }
-  return !replicas.some((brick) => bricks.has(brick));
+  return replicas.every((number) => {
+    const brick = brickOf(state, number);
+    return brick?.pressure?.short !== true && !isOutOfSpace(brick);
+  });
 }

@@ -266,6 +266,18 @@ export function replacingOrder(
   return [...pins, ...spreadOverDomains(state, pins, others)];
 }
 
+/** The bricks near an old chunk's holders that take new data, those with the most space first. */
+export function emptiestOrder(
+  state: ClusterState,
+  copies: number,
+  { key, holders }: { readonly key: Buffer; readonly holders: readonly BrickNumber[] },
+  spaceOf: (brick: BrickRecord) => number,
+): BrickNumber[] {
+  const near = repairPlacement(state, copies).orderNear(key, holders).slice(0, windowBricks);
+  const spaces = new Map(near.map((brick) => [brick, spaceOf(brickOf(state, brick)!)]));
+  return near.sort((a, b) => spaces.get(b)! - spaces.get(a)!);
+}
+
 /** Where chunks belong in the long run: by capacity alone, however full the bricks are. */
 export function lastingPlacement(state: ClusterState, copies: number): Placement {
   return cached(state, `lasting ${copies}`, () =>

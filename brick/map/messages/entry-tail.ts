@@ -60,7 +60,7 @@ export interface RewrittenRecord {
   readonly record: Buffer;
 }
 
-const droppedKeysMax = 1024;
+export const droppedKeysMax = 1024;
 /** The encoded size of a dropped record's key: grain[6], generation[4]. */
 const droppedKeyBytes = 10;
 /** The most hints in one `rehint` entry. */

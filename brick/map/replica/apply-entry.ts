@@ -1,10 +1,5 @@
 import { assert } from "../../assert.ts";
-import {
-  handoffBranch,
-  isPastBranch,
-  ownBranch,
-  pastBranch,
-} from "../../cluster/branch-numbers.ts";
+import { handoffBranch, isPastBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { isReturnAwaited } from "../../cluster/cluster-state.ts";
 import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { changesOf, type Entry } from "../messages/entry.ts";
@@ -14,7 +9,6 @@ import {
   decodeGrain,
   encodeGrain,
   type Grain,
-  hasChunk,
   type LastChange,
   mappedSectors,
   overlayOver,
@@ -24,7 +18,7 @@ import {
   type Unmapped,
   unmapSectors,
 } from "../table/grain.ts";
-import { hiddenInRecord, mappedInRecord, overwriteRecord, withOp } from "../table/grain-splice.ts";
+import { mappedInRecord, overwriteRecord, withOp } from "../table/grain-splice.ts";
 import type { GrainKey, TableKind } from "../table/map-table-keys.ts";
 import type { Replica } from "./replica-state.ts";
 
@@ -161,15 +155,12 @@ function applyWrite(
   table.putRecord(kind, shard, incarnation, grainKey, made);
   if (kind === "base") replica.changedGrains.note(grainKey, lastChange.op);
   if (kind === "overlay") return;
-  if (old) effects.replaced(replica, { key: grainKey, old, made, cause: "write" });
+  effects.replaced(replica, { key: grainKey, old, made, cause: "write" });
   const more = mappedInRecord(made) - mappedInRecord(old);
   noteMapped(replica, branch, more);
   // A clone's first write to a sector may shadow origin data that nothing else reads.
   const isCovering = more > 0 && (effects.originsOf(branch)?.length ?? 0) > 0;
-  const covered = isCovering ? more : 0;
-  effects.counters.coveredBytes += covered * sectorBytes;
-  const moreHidden = hiddenInRecord(made) - hiddenInRecord(old) + (covered % sectorsPerGrain);
-  noteGarbage(replica, branch, sectorCount - more + covered, moreHidden);
+  if (isCovering) effects.counters.coveredBytes += more * sectorBytes;
 }
 
 function applyUnmap(
@@ -211,7 +202,6 @@ function unmapGrain(
     if (old === undefined && as === "gap") return null;
     if (old === undefined && isHiding) {
       replica.effects.counters.coveredBytes += sectorCount * sectorBytes;
-      noteGarbage(replica, target.branch, sectorCount, sectorCount % sectorsPerGrain);
     }
     return unmapSectors(old, target.lastChange, firstSector, sectorCount, as);
   });
@@ -250,41 +240,10 @@ function updateGrain(
     table.put(kind, shard, incarnation, key, made);
     return;
   }
-  const hidden = () => hiddenInRecord(table.getRecord(kind, shard, incarnation, key));
-  const hiddenBefore = hidden();
   const before = table.getRecord(kind, shard, incarnation, key);
-  const replaced = -putBase(replica, key, made, old);
-  if (before !== undefined) {
-    const after = table.getRecord(kind, shard, incarnation, key) ?? encodeGrain(made);
-    replica.effects.replaced(replica, { key, old: before, made: after, cause: cause ?? "unmap" });
-  }
-  const isKept = old !== undefined && isPreserved(replica, key, old, lastChange.generation);
-  if (!isKept) noteGarbage(replica, branch, replaced, hidden() - hiddenBefore);
-}
-
-/** Whether the data of `old`, which this generation changes, have been saved for a snapshot. */
-function isPreserved(replica: Replica, key: GrainKey, old: Grain, generation: number): boolean {
-  if (old.generation > generation || ownBranch(key.branch) !== key.branch) return false;
-  const { table, shard, metadata, mapped } = replica;
-  const past = { branch: pastBranch(key.branch), grain: key.grain, generation };
-  if (!mapped.has(past.branch)) return false;
-  const saved = table.get("base", shard, metadata.incarnation, past);
-  if (saved === undefined) return false;
-  if (old.generation < generation) return true;
-  // A trim that comes in pieces changes a grain several times in one generation.
-  return old.extents
-    .filter(hasChunk)
-    .every((extent) => saved.extents.some((it) => it.key.equals(extent.key)));
-}
-
-/**
- * Counts overwritten sectors as hidden while other sectors of their chunk are still referenced.
- */
-function noteGarbage(replica: Replica, branch: number, replaced: number, moreHidden: number): void {
-  if (isPastBranch(branch)) return;
-  // A copied extent may use only part of a chunk. Count only sectors that were overwritten.
-  const hidden = Math.min(replaced, moreHidden);
-  replica.hiddenBytes += hidden * sectorBytes;
+  putBase(replica, key, made, old);
+  const after = table.getRecord(kind, shard, incarnation, key) ?? encodeGrain(made);
+  replica.effects.replaced(replica, { key, old: before, made: after, cause: cause ?? "unmap" });
 }
 
 function incarnationOf({ metadata }: Replica, kind: TableKind): number {

@@ -2,8 +2,9 @@ import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { liveGeneration } from "../../cluster/branches.ts";
 import type { TableEntry } from "../table/cached-records.ts";
+import { recordGeneration } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
-import type { Replica } from "./replica-state.ts";
+import type { ReplacedRecord, Replica } from "./replica-state.ts";
 
 const pageRecords = 64;
 
@@ -46,4 +47,16 @@ export function isReleased(
   return recordsOfGrain(replica, ownBranch(branch), grain).every(({ value }) =>
     value.extents.every((extent) => extent.owner !== owner),
   );
+}
+
+/** The past record that was saved in the generation of a host's change. */
+export function preservedWith(
+  replica: Replica,
+  { key, made, cause }: ReplacedRecord,
+): Buffer | undefined {
+  const { table, shard, metadata, mapped } = replica;
+  if ((cause !== "write" && cause !== "unmap") || ownBranch(key.branch) !== key.branch) return;
+  const past = { ...key, branch: pastBranch(key.branch), generation: recordGeneration(made) };
+  if (!mapped.has(past.branch)) return;
+  return table.getRecord("base", shard, metadata.incarnation, past);
 }

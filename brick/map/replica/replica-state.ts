@@ -34,7 +34,7 @@ export interface MapCounters {
 /** A record of the base table, before and after a committed entry. */
 export interface ReplacedRecord {
   readonly key: GrainKey;
-  readonly old: Buffer;
+  readonly old: Buffer | undefined;
   readonly made: Buffer;
   /** A `drop` removes what nobody reads. A `move` changes only how the data are stored. */
   readonly cause: "write" | "unmap" | "drop" | "move";
@@ -261,6 +261,4 @@ export interface Replica {
   /** The number of mapped sectors in the base table, for each branch (one volume's history). */
   readonly mapped: Map<number, number>;
   readonly changedGrains: ChangeBitmap;
-  /** Dead (overwritten) bytes in chunks that are still partly in use: net change since boot. */
-  hiddenBytes: number;
 }

@@ -47,7 +47,6 @@ export function newReplica(
     broken: false,
     mapped: new Map(),
     changedGrains: new ChangeBitmap(effects.bitmapBudget),
-    hiddenBytes: 0,
   };
 }
 

@@ -1,10 +1,12 @@
 import { assert } from "../../assert.ts";
+import { sectorBytes } from "../../sizes.ts";
 import {
   beginRecord,
   type Extent,
   extentBytes,
   formCoded,
   hasStoredChunk,
+  holdersMax,
   isChunkExtent,
   type LastChange,
   readExtents,
@@ -32,20 +34,44 @@ export function mappedInRecord(record: Buffer | undefined): number {
   return sectors;
 }
 
-/** Counts the dead sectors in the record's chunks: those that the record no longer maps. */
-export function hiddenInRecord(record: Buffer | undefined): number {
-  let sectors = 0;
-  if (record === undefined) return sectors;
+/** What compaction has to do, in bytes over all copies (docs/internals/compaction.md). */
+export interface Debt {
+  /** What is read from other chunks than the grain's main one, or the hidden bytes if more. */
+  bytes: number;
+  /** The parts of chunks that are no longer read. */
+  hiddenBytes: number;
+}
+
+/** Estimates a grain's debt as if nothing but this record read its chunks. */
+export function debtOfRecord(record: Buffer | undefined): Debt {
   // Four bytes of the key distinguish a grain's few chunks well enough for an estimate.
-  const seen: number[] = [];
-  for (let at = recordHeaderBytes; at < record.length; at += extentBytes) {
-    const [sectorCount, chunkSectors] = [record[at + 1]!, record[at + 3]!];
-    if (sectorCount === chunkSectors || !hasChunkAt(record, at)) continue;
+  const chunks: number[] = [];
+  const read: number[] = [];
+  let [stored, mapped, most, copies] = [0, 0, 0, 0];
+  for (let at = recordHeaderBytes; record !== undefined && at < record.length; at += extentBytes) {
+    const holderCount = holderCountAt(record, at);
+    if (holderCount === 0) continue;
+    copies = Math.min(copies || holderCount, holderCount);
     const chunk = record.readInt32BE(at + extentBytes - 4);
-    sectors += (seen.includes(chunk) ? 0 : chunkSectors) - sectorCount;
-    seen.push(chunk);
+    let nth = chunks.indexOf(chunk);
+    if (nth < 0) {
+      nth = chunks.push(chunk) - 1;
+      stored += record[at + 3]!;
+    }
+    mapped += record[at + 1]!;
+    read[nth] = (read[nth] ?? 0) + record[at + 1]!;
+    most = Math.max(most, read[nth]!);
   }
-  return Math.max(0, sectors);
+  const hiddenBytes = Math.max(0, stored - mapped) * sectorBytes * copies;
+  return { bytes: Math.max(hiddenBytes, (mapped - most) * sectorBytes * copies), hiddenBytes };
+}
+
+/** The copies of an extent's chunk. Fragments count as two, and lost data as none. */
+function holderCountAt(record: Buffer, at: number): number {
+  if (record[at + 5]! >= formCoded) return 2;
+  let count = 0;
+  while (count < holdersMax && record.readUInt16BE(at + 8 + 2 * count) !== 0) count += 1;
+  return count;
 }
 
 /**

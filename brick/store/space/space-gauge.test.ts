@@ -11,7 +11,7 @@ const identity = { clusterId: "00".repeat(16), brick: 1, uuid: "ab".repeat(16) }
 const origin = { branch: 3, grain: 11, firstSector: 0, sequence: 5 };
 const chunkBytes = 15 * KiB;
 
-/** A store that fills up but is never full: half of each chunk is dead, and waits for a split. */
+/** A store that fills but is never full: half of each chunk is dead, and waits for compaction. */
 async function storeWithHiddenBytes() {
   const world = new SimWorld(1);
   const sizes = { capacityBytes: 16 * MiB, segmentBytes: 256 * KiB };
@@ -44,13 +44,13 @@ test("a store slows hosts down as garbage fills it, and stops them at their limi
   assert.equal(store.space().full, false);
 });
 
-test("splits may use one more step of the reserve after hosts have been stopped", async () => {
+test("rewrites may use one more step of the reserve after hosts have been stopped", async () => {
   const { fillTo, hostBytes, upkeepBytes } = await storeWithHiddenBytes();
   await fillTo(hostBytes, "overwrite");
   await fillTo(upkeepBytes, "upkeep");
 });
 
-test("a store without garbage refuses splits that have used up their step of the reserve", async () => {
+test("a store without garbage refuses rewrites that have used up their step of the reserve", async () => {
   const { world, store, put, fillTo, upkeepBytes } = await storeWithHiddenBytes();
   await fillTo(upkeepBytes, "upkeep");
   // The throttle lets the last chunk through only after several attempts.

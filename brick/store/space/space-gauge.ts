@@ -207,7 +207,7 @@ export class SpaceGauge {
     // Garbage from background work may exceed the hosts' limit, but must not stop their writes.
     const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);
     const leftBytes = endBytes - takenBytes;
-    // Dead parts of live chunks (`hiddenBytes`) count too: splitting them needs free space first.
+    // Dead parts of live chunks (`hiddenBytes`) count too: compaction needs free space first.
     const bySweeps = rateToLast(leftBytes, releasedBytes + hiddenBytes, roundsToLast * roundMs);
     if (!this.mayClean) return bySweeps;
     const unwrittenBytes = this.unwrittenBytes() - queuedBytes;

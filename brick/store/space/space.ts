@@ -9,7 +9,7 @@ import { MiB } from "../../sizes.ts";
  *
  *     0                          newBytes    hostBytes   upkeepBytes               capacity
  *     ├── data that can be read ────┼───────────┼───────────┼───────────┴───────────┤
- *                                    overwrites  splitting   the segment cleaner and
+ *                                    overwrites  compaction  the segment cleaner and
  *                                                and repair  the address map
  */
 

@@ -25,8 +25,7 @@ function gcOn(cluster: MapCluster, hiddenBytes = 0) {
     state: () => state,
     nudge: () => {},
     suspect: () => {},
-    hiddenBytes: () => hiddenBytes,
-    isHiddenCounted: () => true,
+    compactor: { totals: { debtBytes: hiddenBytes, hiddenBytes, excess: 0 }, isCounted: true },
   });
   const changeVolume = (change: Partial<VolumeRecord>) => {
     const [[name, volume]] = Object.entries(state.volumes) as [[string, VolumeRecord]];

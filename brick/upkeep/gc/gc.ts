@@ -8,8 +8,7 @@ import {
 import type { SpacePressure } from "../../cluster/brick-reports.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { markPassOf, mayGetReleases, mayKeepMarks } from "../../cluster/epochs.ts";
-import { slackOf, splitSlackMax } from "../../cluster/placement/slack.ts";
-import { type GarbageBytes, garbageShares } from "../../cluster/space-pressure.ts";
+import { type GarbageBytes, hiddenShareOf } from "../../cluster/space-pressure.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { pendingChunkNames } from "../../map/replica/pending-changes.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -66,10 +65,12 @@ interface GcDeps {
   nudge(): void;
   /** Reports a chunk that the map references but no brick has. */
   suspect(key: Buffer): void;
-  /** Dead bytes inside partly live chunks, over all copies, in the shards that this brick leads. */
-  hiddenBytes(): number;
-  /** Whether `hiddenBytes` already covers all shards that this brick leads. */
-  isHiddenCounted(): boolean;
+  /** What compaction has left to do in the shards that this brick leads, over all copies. */
+  readonly compactor: {
+    readonly totals: { debtBytes: number; hiddenBytes: number; excess: number };
+    /** Whether the totals cover all of those shards yet. */
+    readonly isCounted: boolean;
+  };
   readonly options?: Partial<GcOptions>;
 }
 
@@ -201,9 +202,8 @@ export class Gc {
     const state = this.#deps.state();
     if (state.version === 0) return undefined;
     const maySweep = this.#sweeper.dropBefore() !== null;
-    // Splitting a partly dead chunk needs GC marks too: they show whether the chunk is shared.
-    const isAnyHidden = this.#stall.isStalled || this.#estimate().hiddenBytes > 0;
-    const areSplitsDue = isAnyHidden && slackOf(state) < splitSlackMax;
+    // Compaction waits for bricks that ignore releases.
+    const holdsUp = this.#ignoresReleases() && this.#deps.compactor.totals.excess > 1;
     return this.#demand.update({
       nowMs: this.#nowMs(),
       gcEpoch: state.gcEpoch,
@@ -213,7 +213,7 @@ export class Gc {
       ignoresReleases: this.#ignoresReleases(),
       capacityBytes: store.space().capacityBytes,
       headroomBytes: store.gauge.headroomBytes(),
-      isShort: this.#urgency() >= shortUrgency || (areSplitsDue && !maySweep),
+      isShort: this.#urgency() >= shortUrgency || holdsUp,
     });
   }
 
@@ -224,13 +224,14 @@ export class Gc {
     return {
       ...this.#ownGarbage(),
       reserveBytes: Math.max(0, store.space().capacityBytes - gauge.fittingBytes()),
+      debtBytes: this.#deps.compactor.totals.debtBytes,
       lastSweptBytes: this.#ledger.lastSweptBytes,
       short: gauge.isShort(),
       throttled: store.throttle.isThrottling,
       reclaiming: this.#isReclaiming(),
       outOfSpace: gauge.isOutOfSpace(),
       ignoresReleases: this.#ignoresReleases(),
-      counting: this.sweptEpoch === 0 || !this.#deps.isHiddenCounted(),
+      counting: this.sweptEpoch === 0 || !this.#deps.compactor.isCounted,
     };
   }
 
@@ -263,7 +264,7 @@ export class Gc {
     return {
       storedBytes,
       releasedBytes: Math.min(storedBytes, this.#ledger.unsweptBytes(this.#totals())),
-      hiddenBytes: this.#deps.hiddenBytes(),
+      hiddenBytes: this.#deps.compactor.totals.hiddenBytes,
     };
   }
 
@@ -271,7 +272,7 @@ export class Gc {
   #estimate(): GarbageEstimate {
     const nowMs = this.#nowMs();
     const own = this.#ownGarbage();
-    const { hidden } = garbageShares(this.#deps.state(), this.#deps.self, own);
+    const hidden = hiddenShareOf(this.#deps.state(), this.#deps.self, own);
     const hiddenBytes = this.#stall.isStalled ? 0 : Math.round(hidden * own.storedBytes);
     const releasedBytes = own.releasedBytes + this.#released.recentBytes(nowMs);
     // Only the garbage that no release frees has to wait for a round.

@@ -21,7 +21,7 @@ import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { GcOptions } from "./gc-options.ts";
 import { MarkPage } from "./mark-page.ts";
-import { byHolder, type NamedChunk, noteAnswers, unsettledOf } from "./named-chunks.ts";
+import { byHolder, markOf, type NamedChunk, noteAnswers, unsettledOf } from "./named-chunks.ts";
 import { UnreadRecords } from "./unread-records.ts";
 
 const markTimeoutMs = 2000;
@@ -270,7 +270,7 @@ export class MarkWalk {
     const { source } = walk;
     const isAsked = await inParts(byHolder(state, chunks), async (brick, part) => {
       this.counters.marks += part.length;
-      const marks = { source, chunks: part };
+      const marks = { source, chunks: part.map(markOf) };
       return this.#ask(walk, brick, marks, (has) => noteAnswers(brick, part, has));
     });
     const page = unsettledOf(chunks);

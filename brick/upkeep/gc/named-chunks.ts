@@ -1,4 +1,5 @@
-import { ownedName } from "../../chunk/owner.ts";
+import { grainTagOf, noOwner, type OwnedKey, ownedName } from "../../chunk/owner.ts";
+import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
@@ -14,6 +15,12 @@ export interface NamedChunk extends StoredPart {
   /** The holders that have answered that they have the chunk, or lack it: one bit for each. */
   having: number;
   lacking: number;
+}
+
+export function markOf(chunk: NamedChunk): OwnedKey {
+  if (chunk.owner !== noOwner) return chunk;
+  const { branch, grain } = chunk.record;
+  return { key: chunk.key, owner: grainTagOf({ branch: ownBranch(branch), grain }) };
 }
 
 /** The chunks to mark at each brick that the map lists. Skips bricks that will not sweep. */

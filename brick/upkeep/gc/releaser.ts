@@ -1,12 +1,12 @@
 import { noOwner } from "../../chunk/owner.ts";
-import { ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
+import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import type { MapService } from "../../map/map-service.ts";
-import { recordsOfGrain } from "../../map/replica/grain-records.ts";
+import { preservedWith, recordsOfGrain } from "../../map/replica/grain-records.ts";
 import { pendingChunkNames } from "../../map/replica/pending-changes.ts";
 import type { ReplacedRecord, Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { type Extent, recordGeneration } from "../../map/table/grain.ts";
+import type { Extent } from "../../map/table/grain.ts";
 import { removedChunks } from "../../map/table/grain-splice.ts";
 import { partBytesOf, partsOf } from "../../map/table/stored-parts.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -66,7 +66,7 @@ export class Releaser {
     this.#deps = deps;
     this.#outbox = new ReleaseOutbox(deps);
     this.#worker = deps.workers.add("release", () => this.#step(), null);
-    deps.map.onReplaced = (replica, record) => this.#noteReplaced(replica, record);
+    deps.map.onReplaced.push((replica, record) => this.#noteReplaced(replica, record));
   }
 
   /** Reports what clones have covered. Its holders are unknown, so it is spread like the data. */
@@ -85,8 +85,8 @@ export class Releaser {
 
   #noteReplaced(replica: Replica, record: ReplacedRecord): void {
     const { role } = replica;
-    if (role.is !== "primary") return;
     const { key, old, made, cause } = record;
+    if (role.is !== "primary" || old === undefined) return;
     const removed = removedChunks(old, made);
     if (removed.length === 0) return;
     this.#wake();
@@ -178,13 +178,4 @@ function searchGrain({ replica, sinceView, branch, grain }: Removed): TableEntry
   if (role.is !== "primary" || role.sinceView !== sinceView || metadata.damaged) return null;
   const records = recordsOfGrain(replica, branch, grain, searchedRecordsMax);
   return records.length < searchedRecordsMax ? records : null;
-}
-
-/** The past record that was saved in the generation of a host's change. It saves most searches. */
-function preservedWith(replica: Replica, { key, made, cause }: ReplacedRecord): Buffer | undefined {
-  const { table, shard, metadata, mapped } = replica;
-  if ((cause !== "write" && cause !== "unmap") || ownBranch(key.branch) !== key.branch) return;
-  const past = { ...key, branch: pastBranch(key.branch), generation: recordGeneration(made) };
-  if (!mapped.has(past.branch)) return;
-  return table.getRecord("base", shard, metadata.incarnation, past);
 }

@@ -7,7 +7,7 @@ import { sectorBytes } from "../../sizes.ts";
 
 /**
  * The bytes that only snapshots and recovery points keep alive, counting one copy of each. This
- * includes overwritten parts of chunks that are still in use, which splitting the chunk can free. A
+ * includes overwritten parts of chunks that are still in use, which compaction can free. A
  * chunk shared by several grains is counted for each of them.
  */
 export class SnapshotSpace {

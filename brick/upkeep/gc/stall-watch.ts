@@ -1,6 +1,6 @@
 /**
  * A brick estimates its hidden bytes (overwritten parts of chunks still in use) as its share of the
- * cluster's. If they are really on other bricks, or cannot be split off, it would block writes
+ * cluster's. If they are really on other bricks, or cannot be compacted, it would block writes
  * forever while waiting for that space. This watch detects such a stall. The brick then stops
  * counting on hidden bytes, and reports that it is full (docs/internals/space.md).
  */

@@ -125,7 +125,7 @@ export class Repair {
       goalOf: () => this.#causes().repair,
       mayRun: (replica, walk) => {
         this.#noteNews(replica, walk);
-        // A scan waits as marks and the splitter do, so that a new primary reads once for all.
+        // A scan waits as marks and the compactor do, so that a new primary reads once for all.
         return walk.livingMax !== null || isLeadConfirmed(replica);
       },
       visit: (page) => this.#visit("repair", page),

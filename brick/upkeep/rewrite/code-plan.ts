@@ -7,16 +7,24 @@ import { copyBytesOf, formKeyOf, storedBytesOf } from "../../map/table/stored-pa
 import { sectorBytes } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import { type CodeCounts, noCounts } from "./code-counts.ts";
-import type { DefragOptions } from "./defrag-options.ts";
-import { type NewChunk, planPack, sourcesOf } from "./rewrite-plan.ts";
+import {
+  type NewChunk,
+  type Pack,
+  planPack,
+  planWhole,
+  readSectorsOf,
+  rewriteChunksMax,
+  sourcesOf,
+} from "./rewrite-plan.ts";
 import type { ReadRecord } from "./rewrite-records.ts";
 
 type Wanted = Code & ColdForm;
 
 /** Compression must save a quarter of the space, because it makes every small read a whole one. */
 const compressedShareMax = 3 / 4;
-/** A rewrite holds its chunks in memory, and a journal can keep thousands in one grain. */
-export const rewriteChunksMax = 16;
+/** A grain is packed before it is coded if it has this many chunks, or hidden sectors. */
+const packedChunksMin = 8;
+const packedHiddenSectorsMin = 64;
 
 /** The k that a chunk of this length gets; undefined for copies. */
 function dataFragmentsFor(code: Code, chunkBytes: number): number | undefined {
@@ -57,7 +65,6 @@ export function planCoding(
   records: readonly ReadRecord[],
   code: Wanted,
   coldOp: number,
-  options: DefragOptions,
 ): { counts: CodeCounts; chunks: NewChunk[] } {
   const extentsOf = (some: readonly ReadRecord[]) =>
     some.flatMap(({ value }) => value.extents.filter(hasStoredChunk));
@@ -83,16 +90,21 @@ export function planCoding(
   const mayPack = changesForm(code) && present.length > 1;
   if (due.size === 0 && !mayPack) return { counts, chunks: [] };
   const sources = sourcesOf(records.map(({ value }) => value.extents));
-  const chunks = (mayPack && planPack(present, sources, options)) || [];
+  const pack = mayPack ? planPack(present, sources) : null;
+  const chunks = pack !== null && isWorthIt(pack) ? [...pack.chunks] : [];
   const packed = new Set(chunks.flatMap(({ parts }) => parts.map(({ source }) => source)));
   for (const source of sources.values()) {
     if (chunks.length >= rewriteChunksMax) break;
     if (packed.has(source) || !due.has(keyName(source.key))) continue;
-    // A chunk that keeps its key changes in all its places at once (`inNewForm`).
-    if (!code.compress) due.delete(keyName(source.key));
-    const { firstSector, sectorCount, keyDomain } = source;
-    const whole = { firstSector, sectorCount };
-    chunks.push({ ...whole, keyDomain, parts: [{ ...whole, source }] });
+    chunks.push(planWhole(source));
   }
   return { counts, chunks };
+}
+
+function isWorthIt({ sources }: Pack): boolean {
+  const hiddenSectors = sources.reduce((sum, it) => sum + it.chunkSectors - readSectorsOf(it), 0);
+  return (
+    sources.length >= packedChunksMin ||
+    (sources.length > 1 && hiddenSectors >= packedHiddenSectorsMin)
+  );
 }

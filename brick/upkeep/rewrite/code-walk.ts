@@ -2,21 +2,17 @@ import { nextCountMs } from "../gc/grain-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { CodeCounts } from "./code-counts.ts";
 import type { CodeGoal } from "./code-goal.ts";
+import { OpAges } from "./op-ages.ts";
 
 type Requests = CodeGoal["coldAtMs"];
 
 /** The delay after a pass in which a rewrite failed. It doubles, as a lost chunk fails for good. */
 const retryMsMin = 2000;
 const retryMsMax = 32_000;
-/** The age of a record is known to this fraction of `coldAfterMs`. */
-const ageShare = 1 / 16;
 
 /**
  * The state of coding in one shard. As in repair, two passes alternate: a scan counts what has
  * which form, and if cold data have the wrong one, a second pass rewrites them.
- *
- * A record is *cold* once its op is `coldAfterMs` old. Only this primary's memory knows the age of
- * an op, so everything is warm for that long after a failover.
  */
 export class CodeWalk extends ShardWalk {
   isRewriting = false;
@@ -35,9 +31,7 @@ export class CodeWalk extends ShardWalk {
   readonly #requests: () => Requests;
   #requestsAtBegin: Requests = new Map();
   readonly #coldAfterMs: number;
-  /** Ascending: each op had committed by that time. */
-  readonly #ages: { op: number; readonly byMs: number }[];
-  #agedOp = 0;
+  readonly #ages: OpAges;
   #begunMs = 0;
   #isChanged = false;
   #nextScanMs = 0;
@@ -47,21 +41,11 @@ export class CodeWalk extends ShardWalk {
     super();
     this.#requests = requests;
     this.#coldAfterMs = coldAfterMs;
-    this.#ages = [{ op, byMs: nowMs }];
-  }
-
-  #agedOpAt(nowMs: number): number {
-    while (this.#ages.length > 0 && this.#ages[0]!.byMs + this.#coldAfterMs <= nowMs) {
-      this.#agedOp = this.#ages.shift()!.op;
-    }
-    return this.#agedOp;
+    this.#ages = new OpAges(nowMs, op, coldAfterMs);
   }
 
   noteCommit(nowMs: number, op: number): void {
-    const last = this.#ages.at(-1);
-    if (last !== undefined && nowMs <= last.byMs) last.op = op;
-    else this.#ages.push({ op, byMs: nowMs + ageShare * this.#coldAfterMs });
-    this.#agedOpAt(nowMs);
+    this.#ages.noteCommit(nowMs, op);
   }
 
   /** Asks for another scan, because the counts may be out of date. */
@@ -81,7 +65,7 @@ export class CodeWalk extends ShardWalk {
   override begin(nowMs: number): void {
     super.begin(nowMs);
     this.found = nothingFound();
-    if (!this.#keepsColdOp) this.coldOp = this.#agedOpAt(nowMs);
+    if (!this.#keepsColdOp) this.coldOp = this.#ages.coldOpAt(nowMs);
     this.#begunMs = nowMs;
     this.#requestsAtBegin = this.#requests();
     this.#isChanged = false;

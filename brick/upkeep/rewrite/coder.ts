@@ -16,10 +16,11 @@ import { isRaisedByCoder } from "../repair/raise-plan.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import { addCounts, type CodeCounts } from "./code-counts.ts";
 import { codeGoal, outdatesScans } from "./code-goal.ts";
-import { planCoding, rewriteChunksMax } from "./code-plan.ts";
+import { planCoding } from "./code-plan.ts";
 import { CodeWalk } from "./code-walk.ts";
-import { type DefragOptions, defragOptionsDefault } from "./defrag-options.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
+import { type RewriteOptions, rewriteOptionsDefault } from "./rewrite-options.ts";
+import { rewriteChunksMax } from "./rewrite-plan.ts";
 import { type GrainInShard, readRecords } from "./rewrite-records.ts";
 
 /** The most grain rewrites in flight, and the most while hosts are busy or wait for space. */
@@ -33,7 +34,7 @@ interface CoderDeps extends RewriterDeps {
   readonly share: TimeShare;
   /** Whether repair has chunks to copy now. It goes first. */
   isRepairing(): boolean;
-  readonly options?: Partial<DefragOptions>;
+  readonly options?: Partial<RewriteOptions>;
 }
 
 interface Plan {
@@ -51,7 +52,7 @@ interface Plan {
  */
 export class Coder {
   readonly #deps: CoderDeps;
-  readonly #options: DefragOptions;
+  readonly #options: RewriteOptions;
   readonly #rewriter: GrainRewriter;
   readonly #branches = new Branches();
   readonly #walkOf: WalkOf<CodeWalk>;
@@ -62,7 +63,7 @@ export class Coder {
 
   constructor(deps: CoderDeps) {
     this.#deps = deps;
-    this.#options = { ...defragOptionsDefault, ...deps.options };
+    this.#options = { ...rewriteOptionsDefault, ...deps.options };
     this.#rewriter = new GrainRewriter(deps, "new");
     const { clock } = deps.platform;
     const requests = () => codeGoal(deps.state()).coldAtMs;
@@ -149,7 +150,7 @@ export class Coder {
     const { found } = walk;
     const { platform, share } = this.#deps;
     const begunMs = platform.clock.nowMs();
-    const isDone = await this.#rewriter.rewrite(task);
+    const [isDone] = await this.#rewriter.rewrite([task]);
     const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
     // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
     if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
@@ -203,7 +204,7 @@ export class Coder {
     const wanted = { ...this.#rewriter.redundancyOf(records), ...form };
     // A branch has one code, so that records which share a chunk agree on its fragments.
     if (form.dataFragments) wanted.copies = this.#branches.copiesOf(state, at.branch)!;
-    const { counts, chunks } = planCoding(records, wanted, coldOp, this.#options);
+    const { counts, chunks } = planCoding(records, wanted, coldOp);
     const lastOp = Math.max(...records.map(({ value }) => value.op));
     return { task: { at, chunks, ...wanted }, counts, lastOp, isWarm: lastOp > coldOp };
   }

@@ -1,7 +1,10 @@
 import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
-import { newOwner, noOwner } from "../../chunk/owner.ts";
+import { chunkReleaseMessage, encodeChunkRelease } from "../../chunk/mark-messages.ts";
+import { newOwner, noOwner, type Owner } from "../../chunk/owner.ts";
+import { isPastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches, type ColdForm } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { spreadOverDomains } from "../../cluster/placement/failure-domain.ts";
 import { replacingOrder } from "../../cluster/placement/placement.ts";
 import {
   copiesPossible,
@@ -11,45 +14,45 @@ import {
   strictestOf,
 } from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
+import { droppedKeysMax } from "../../map/messages/entry-tail.ts";
 import { encodeMapForget, mapForgetMessage } from "../../map/messages/forget-messages.ts";
+import { recordsOfGrain } from "../../map/replica/grain-records.ts";
+import { readPartOf } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { plainKeyOf } from "../../map/table/grain.ts";
+import { partsOf } from "../../map/table/stored-parts.ts";
 import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
 import { StageTimes } from "../../metrics/stage-times.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
-import { keyName } from "../../store/index/chunk-index.ts";
 import { BrickLatency } from "../../volume/chunks/brick-latency.ts";
 import type { ChunkContext } from "../../volume/chunks/chunk-context.ts";
 import { ChunkReader } from "../../volume/chunks/chunk-reader.ts";
 import { ChunkWriter, type StoreOutcome } from "../../volume/chunks/chunk-writer.ts";
+import type { FetchOutcome } from "../../volume/chunks/fetch-outcome.ts";
 import { volumeOptionsDefault } from "../../volume/options.ts";
 import { noHooks, VolumeStats } from "../../volume/stats.ts";
+import { UnreadRecords } from "../gc/unread-records.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
 import { storedFormOf } from "./code-plan.ts";
-import {
-  chunkOf,
-  contentOf,
-  type NewChunk,
-  type Source,
-  type StoredChunk,
-} from "./rewrite-plan.ts";
+import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
 import { storeFragments, storeTimeoutMs } from "./store-fragments.ts";
 
 /** Attempts to update the map while hosts keep changing the grain, and the pause between them. */
-const namingTriesMax = 10;
+const namingTriesMax = 40;
 const namingPauseMs = 5;
+/** No host waits for one chunk of a rewrite, and a hedged put leaves garbage. */
+const hedgeMs = 1000;
 
 /**
  * "named": the map now references the new chunks. "stale": they were stored so long ago that GC may
- * have dropped them (docs/internals/garbage.md).
+ * have dropped them (docs/internals/garbage.md). "in_doubt": the entry may still commit.
  */
-type Outcome = "named" | "stale" | "not_now";
+type Outcome = "named" | "in_doubt" | "stale" | "not_now";
 
 export interface RewriteCounters {
   grains: number;
@@ -75,6 +78,14 @@ export interface RewriteTask extends Redundancy, ColdForm {
   readonly chunks: readonly NewChunk[];
 }
 
+/** A task with the bytes of its new chunks. */
+interface Assembled {
+  readonly task: RewriteTask;
+  readonly contents: readonly Buffer[];
+  readonly memory: LentMemory;
+  readonly order: readonly BrickNumber[] | undefined;
+}
+
 /**
  * Carries out rewrites (rewrite-plan.ts) in shards that are led here:
  *
@@ -91,12 +102,14 @@ export class GrainRewriter {
   readonly #reader: ChunkReader;
   readonly #writer: ChunkWriter;
   readonly #branches = new Branches();
+  readonly #unread: UnreadRecords;
 
   /** With the purpose `upkeep`, the new chunks may use the space reserve. */
   constructor(deps: RewriterDeps, purpose: "new" | "upkeep") {
     const { platform, calls, self, state } = deps;
     this.#deps = deps;
     this.#purpose = purpose;
+    this.#unread = new UnreadRecords(platform.clock, state);
     const context: ChunkContext = {
       platform,
       calls,
@@ -106,7 +119,7 @@ export class GrainRewriter {
       // Separate statistics, so that rewrites do not count as host I/O.
       stats: new VolumeStats(new StageTimes(platform.clock)),
       hooks: noHooks,
-      health: new BrickLatency(volumeOptionsDefault.hedgeMs),
+      health: new BrickLatency(hedgeMs),
     };
     this.#reader = new ChunkReader(context);
     this.#writer = new ChunkWriter(context);
@@ -131,95 +144,128 @@ export class GrainRewriter {
     return { copies: Math.max(possible, pins.length), pins };
   }
 
-  /** Resolves to true if the map now references the new chunks. */
-  async rewrite(task: RewriteTask): Promise<boolean> {
+  /** Drops those of the records that are past and that nobody reads, so that their chunks go. */
+  dropUnread(replica: Replica, records: readonly TableEntry[]): void {
+    const isUnread = (record: TableEntry) =>
+      isPastBranch(record.branch) &&
+      readPartOf(replica, this.#branches, this.#deps.state(), record) === null;
+    this.#unread.drop(replica, records.filter(isUnread).slice(0, droppedKeysMax));
+  }
+
+  /**
+   * Rewrites grains together, and tells for each whether the map now references its new chunks.
+   * Their copies go to the first suitable bricks of `order`.
+   */
+  async rewrite(tasks: readonly RewriteTask[], order?: readonly BrickNumber[]): Promise<boolean[]> {
+    const memory = new LentMemory();
+    const old = await this.#read(tasks, memory);
+    const rewrites = tasks.map(async (task) => {
+      const contents = task.chunks.map((chunk) => contentOf(chunk, (source) => old.get(source)));
+      for (const content of contents) if (content !== null) memory.add(() => giveBack(content));
+      if (contents.every((it) => it !== null))
+        return this.#replace({ task, contents, memory, order });
+      this.counters.failed += 1;
+      return false;
+    });
+    const areDone = await Promise.all(rewrites);
+    memory.release();
+    return areDone;
+  }
+
+  /** Step 1: reads and verifies the old chunks into `memory`, as far as they can be read now. */
+  async #read(tasks: readonly RewriteTask[], memory: LentMemory): Promise<Map<Source, Buffer>> {
+    const parts = tasks.flatMap(({ chunks }) => chunks.flatMap((chunk) => chunk.parts));
+    // Large chunks go first: they lie side by side, so that one disk read can get several.
+    const sources = [...new Set(parts.map(({ source }) => source))].sort(
+      (a, b) => b.chunkSectors - a.chunkSectors,
+    );
+    const found = new Map<Source, Buffer>();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    let leftCount = sources.length;
+    for (const source of sources) {
+      const done = (outcome: FetchOutcome) => {
+        if (outcome.ok) {
+          found.set(source, outcome.bytes);
+          outcome.memory?.hold();
+          memory.add(() => outcome.memory?.release());
+        }
+        leftCount -= 1;
+        if (leftCount === 0) resolve();
+      };
+      this.#reader.fetch(source, done, true);
+    }
+    this.#reader.flush();
+    if (leftCount > 0) await promise;
+    return found;
+  }
+
+  /** Steps 2 and 3. */
+  async #replace(assembled: Assembled): Promise<boolean> {
+    const { at, chunks } = assembled.task;
+    const { counters } = this;
+    const owners = chunks.map(() => newOwner(this.#deps.platform.prng, this.#deps.state()));
+    const stored: StoredChunk[] = [];
+    let outcome: Outcome = "stale";
     // A brick short of space may delay a store for two GC epochs, so that the chunks' protection
     // expires. Retry once: that only renews the protection, and avoids wasting their space.
-    let outcome = await this.#try(task);
-    if (outcome === "stale") outcome = await this.#try(task);
-    return outcome === "named";
-  }
-
-  async #try(task: RewriteTask): Promise<Outcome> {
-    const { counters } = this;
-    const { gcEpoch } = this.#deps.state();
-    const parts = task.chunks.flatMap(({ parts }) => parts);
-    const sources = new Map(parts.map(({ source }) => [keyName(plainKeyOf(source)), source]));
-    const stored = await this.#copy(task, [...sources.values()]);
-    if (stored === null) {
-      counters.failed += 1;
-      return "not_now";
+    for (let tries = 1; tries <= 2 && outcome === "stale"; tries += 1) {
+      const { gcEpoch } = this.#deps.state();
+      const areStored = await this.#store(assembled, owners, stored);
+      outcome = areStored ? await this.#updateMap(at, stored, gcEpoch) : "not_now";
+      if (outcome !== "named") counters[areStored ? "refused" : "failed"] += 1;
     }
-    const outcome = await this.#updateMap(task.at, stored, gcEpoch);
-    if (outcome !== "named") {
-      counters.refused += 1;
-      return outcome;
-    }
+    if (outcome === "stale" || outcome === "not_now") this.#release(stored);
+    if (outcome !== "named") return false;
     counters.grains += 1;
     for (const { sectorCount } of stored) counters.bytes += sectorCount * sectorBytes;
-    this.#tellGateway(task.at);
-    return "named";
+    this.#tellGateway(at);
+    return true;
   }
 
-  /** Steps 1 and 2: reads the old chunks and stores the new ones. Null if either fails. */
-  async #copy(task: RewriteTask, sources: readonly Source[]): Promise<StoredChunk[] | null> {
-    const memory = new LentMemory();
-    const old = await this.#read(sources, memory);
-    const bytesOf = (key: Buffer) => old!.get(keyName(key))!;
-    const contents = old === null ? [null] : task.chunks.map((chunk) => contentOf(chunk, bytesOf));
-    for (const content of contents) if (content !== null) memory.add(() => giveBack(content));
-    const stored = contents.includes(null)
-      ? null
-      : await this.#store(task, contents as Buffer[], memory);
-    memory.release();
-    return stored;
-  }
-
-  /** Reads and verifies the chunks into `memory`, by key. Null if any cannot be read now. */
-  async #read(sources: readonly Source[], memory: LentMemory): Promise<Map<string, Buffer> | null> {
-    const found = new Map<string, Buffer>();
-    const reads = sources.map((source) => {
-      return new Promise<boolean>((resolve) => {
-        this.#reader.fetch(chunkOf(source), (outcome) => {
-          if (outcome.ok) {
-            found.set(keyName(plainKeyOf(source)), outcome.bytes);
-            outcome.memory?.hold();
-            memory.add(() => outcome.memory?.release());
-          }
-          resolve(outcome.ok);
-        });
+  /** Releases new chunks that were never proposed, so that their owners never enter the map. */
+  #release(stored: readonly StoredChunk[]): void {
+    for (const part of stored.flatMap(partsOf)) {
+      const body = encodeChunkRelease({
+        gcEpoch: 0,
+        chunks: [part],
+        garbageBytes: 0,
+        historyBytes: 0,
       });
-    });
-    this.#reader.flush();
-    return (await Promise.all(reads)).includes(false) ? null : found;
+      for (const brick of part.holders) this.#deps.calls.tell(brick, chunkReleaseMessage, body);
+    }
   }
 
-  /** Stores each chunk with its whole redundancy. Null if that is not possible now. */
+  /** Stores each chunk with its whole redundancy, and puts it into `stored`. False if one fails. */
   async #store(
-    task: RewriteTask,
-    contents: readonly Buffer[],
-    memory: LentMemory,
-  ): Promise<StoredChunk[] | null> {
+    { task, contents, memory, order }: Assembled,
+    owners: readonly Owner[],
+    stored: StoredChunk[],
+  ): Promise<boolean> {
     const { chunks, copies, pins } = task;
     const { branch, grain } = task.at;
-    if (chunks.length === 0) return [];
+    if (chunks.length === 0) return true;
     const purpose = this.#purpose;
     const wanted = { copies, degradedWrites: false };
-    const stored: StoredChunk[] = [];
     let leftCount = chunks.length;
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const timer = this.#deps.platform.clock.after(storeTimeoutMs, () => resolve(false));
-    const orderFor = (source: Source) => replacingOrder(this.#deps.state(), copies, source, pins);
+    const state = this.#deps.state();
+    const batchOrder = order && [
+      ...pins,
+      ...spreadOverDomains(
+        state,
+        pins,
+        order.filter((it) => !pins.includes(it)),
+      ),
+    ];
+    const orderFor = (source: Source) => batchOrder ?? replacingOrder(state, copies, source, pins);
     const handles = chunks.flatMap((chunk, at) => {
       const { content, ...form } = storedFormOf(task, chunk, contents[at]!);
       const key = chunkKey(content);
-      const owner = form.dataFragments
-        ? noOwner
-        : newOwner(this.#deps.platform.prng, this.#deps.state());
-      // A chunk that EXTENDED COPY has referred to may begin before its grain.
-      const origin = { branch, grain, firstSector: Math.max(0, chunk.firstSector), sequence: 0 };
+      const owner = form.dataFragments ? noOwner : owners[at]!;
+      const origin = { branch, grain, firstSector: 0, sequence: 0 };
       const { source } = chunk.parts[0]!;
-      // The pieces of a split prefer the same bricks. A chunk that did not shrink stays in place.
+      // A chunk that did not shrink stays in place.
       const kept = key.equals(source.key) && !source.dataFragments ? source.holders : [];
       const preferred = purpose === "upkeep" ? orderFor(source) : [...new Set([...pins, ...kept])];
       const bytes = { data: [content], lengthBytes: content.length, memory };
@@ -230,10 +276,13 @@ export class GrainRewriter {
         if (leftCount === 0) resolve(true);
       };
       if (form.dataFragments !== undefined) {
-        const { calls, state } = this.#deps;
-        void storeFragments(calls, state(), task, { key, origin, content }, source.holders).then(
-          noteHolders,
-        );
+        void storeFragments(
+          this.#deps.calls,
+          state,
+          task,
+          { key, origin, content },
+          source.holders,
+        ).then(noteHolders);
         return [];
       }
       const done = (outcome: StoreOutcome) => noteHolders(outcome.ok ? outcome.holders : null);
@@ -246,7 +295,7 @@ export class GrainRewriter {
     const areStored = await promise;
     timer.cancel();
     for (const handle of handles) handle.abandon();
-    return areStored ? stored : null;
+    return areStored;
   }
 
   /** Step 3: points the map at the new chunks, and waits for the commit. */
@@ -261,14 +310,16 @@ export class GrainRewriter {
       // A drain ends when repair finds nothing on the brick, and it may have looked already.
       const coded = chunks.flatMap((chunk) => (chunk.dataFragments ? chunk.holders : []));
       if (!coded.every((brick) => stays(at.state(), brick))) break;
-      const rewrite = { branch, grain, records: movedRecords(at, chunks) };
+      const records = recordsOfGrain(replica, branch, grain);
+      const rewrite = { branch, grain, records: movedRecords(at, chunks, records) };
       // Hosts have since overwritten every copied sector, so there is nothing to update.
       if (rewrite.records.length === 0) break;
       const { promise, resolve } = Promise.withResolvers<void>();
       const outcome = proposeRewrite(replica, rewrite, gcEpoch, resolve);
       if (outcome === "stale") return outcome;
       if (outcome === "proposed") {
-        return (await commitsInView(clock, replica, promise)) ? "named" : "not_now";
+        this.dropUnread(replica, records);
+        return (await commitsInView(clock, replica, promise)) ? "named" : "in_doubt";
       }
       await pauseFor(clock, namingPauseMs);
     }

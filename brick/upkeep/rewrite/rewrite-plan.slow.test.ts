@@ -10,13 +10,12 @@ import {
   contentOf,
   type NewChunk,
   planPack,
-  planSplit,
   repointed,
+  type StoredChunk,
+  sourceName,
   sourcesOf,
 } from "./rewrite-plan.ts";
-import { possibleSplits } from "./split-rule.ts";
 
-const options = { chunksMin: 4, wasteSectorsMin: 64 };
 const keyDomain = 3;
 
 function extent(
@@ -34,72 +33,55 @@ const row = (count: number, sectors = 8) =>
   Array.from({ length: count }, (_, at) => extent(at * sectors, sectors, at + 1));
 
 const pack = (present: readonly Extent[], ...past: (readonly Extent[])[]) =>
-  planPack(present, sourcesOf([present, ...past]), options);
+  planPack(present, sourcesOf([present, ...past])).chunks;
+const sizesOf = (chunks: readonly NewChunk[]) => chunks.map(({ sectorCount }) => sectorCount);
+const newPlace = { key: Buffer.alloc(32, 99), owner: 99, holders: [3] };
 
-const runsOf = (runs: readonly Pick<Extent, "firstSector" | "sectorCount">[]) =>
-  runs.map(({ firstSector, sectorCount }) => `${firstSector}+${sectorCount}`);
-
-/** Applies the writes over the `first` chunk, and returns the pieces it would be split into. */
-function piecesAfter(first: Extent, ...writes: Extent[]): string[] {
-  const [split] = possibleSplits([...sourcesOf([layOver([first], writes)]).values()]);
-  return runsOf(split?.pieces ?? []);
-}
-
-test("a grain is defragmented once it is spread over `chunksMin` chunks", () => {
-  assert.equal(pack(row(3)), null);
-  assert.deepEqual(runsOf(pack(row(4))!), ["0+32"]);
-});
-
-test("a chunk that many extents reference counts once towards fragmentation", () => {
+test("a grain in one chunk is left alone, however many extents name it", () => {
   const same = row(8).map((piece) => ({ ...piece, key: Buffer.alloc(32, 1) }));
-  assert.equal(pack(same), null);
-  assert.equal(pack([]), null);
-  assert.equal(pack(row(1)), null);
+  assert.deepEqual([pack(same), pack([]), pack(row(1))], [[], [], []]);
+  assert.deepEqual(sizesOf(pack(row(2))), [16]);
 });
 
-test("a grain in few chunks is still defragmented if those chunks are mostly unused", () => {
-  const cut = (sectors: number) => [
-    extent(0, sectors, 1, { chunkSectors: 128 }),
-    extent(sectors, 128 - sectors, 2),
-  ];
-  assert.equal(pack(cut(65)), null, "63 sectors of waste");
-  assert.ok(pack(cut(64)) !== null, "64 sectors of waste");
-  assert.equal(pack(cut(64), [extent(0, 128, 1)]), null, "a snapshot reads them");
+test("the present data become one chunk, and what only snapshots read another", () => {
+  const whole = [extent(0, 128, 1)];
+  const present = layOver(whole, [extent(8, 8, 2), extent(64, 16, 3)]);
+  assert.deepEqual(sizesOf(pack(present)), [128]);
+  assert.deepEqual(sizesOf(pack(present, whole, [extent(0, 128, 4)])), [128, 24]);
 });
 
-test("defragmenting keeps holes unmapped, and skips a grain with too many holes", () => {
+test("a pack keeps holes unmapped, and stores nothing for them", () => {
   const holed = [...row(4), extent(40, 8, 9), extent(48, 8, 10)];
-  const [chunk] = pack(holed)!;
-  const stored = { ...chunk!, key: Buffer.alloc(32, 99), owner: noOwner, holders: [3] };
-  assert.deepEqual(runsOf([stored]), ["0+56"]);
-  assert.deepEqual(runsOf(repointed(holed, [stored])!), ["0+32", "40+16"]);
-  assert.equal(pack([...row(4), extent(64, 8, 9)]), null);
+  const [chunk] = pack(holed);
+  const moved = repointed(holed, [{ ...chunk!, ...newPlace }])!;
+  assert.deepEqual(
+    moved.map((it) => `${it.firstSector}+${it.sectorCount} of ${it.chunkSectors}`),
+    ["0+32 of 48", "40+16 of 48"],
+  );
 });
 
 test("extents encrypted with different keys are not merged into one chunk", () => {
   const mixed = row(5).map((piece, at) => (at === 2 ? { ...piece, keyDomain } : piece));
-  assert.equal(pack(mixed), null);
+  assert.deepEqual(sizesOf(pack(mixed)), [32]);
+});
+
+test("an extent that takes a rewrite's holders takes its owner", () => {
+  const [chunk] = pack(row(2));
+  // A host has since written the very bytes of the new chunk elsewhere in the grain.
+  const extents = [...row(2), extent(64, 16, 99, { owner: 7 })];
+  const coded = { ...chunk!, ...newPlace, owner: noOwner, holders: [3, 4, 5], dataFragments: 2 };
+  const ownersAfter = (stored: StoredChunk) =>
+    repointed(extents, [stored])!.map(({ owner, holders }) => `${owner} at ${holders}`);
+  assert.deepEqual(ownersAfter(coded), ["0 at 3,4,5", "0 at 3,4,5"]);
+  assert.deepEqual(ownersAfter({ ...chunk!, ...newPlace }), ["99 at 3", "7 at 1,2"]);
 });
 
 test("a chunk whose length disagrees with the map is not copied", () => {
-  const [chunk] = pack(row(4))!;
+  const [chunk] = pack(row(4));
   assert.equal(
     contentOf(chunk!, () => Buffer.alloc(7 * sectorBytes)),
     null,
   );
-});
-
-test("a chunk is split into pieces of the size of its overwrites, but at least 4 KiB", () => {
-  const whole = extent(0, 128, 1);
-  assert.deepEqual(piecesAfter(whole, extent(32, 32, 2)), ["0+32", "64+32", "96+32"]);
-  assert.equal(piecesAfter(whole, extent(8, 8, 2), extent(64, 8, 3)).length, 14);
-  const odd = piecesAfter(extent(0, 32, 1), extent(3, 18, 2));
-  assert.deepEqual(odd, ["0+3", "21+3", "24+8"]);
-});
-
-test("a chunk is not split if the new chunks' headers would use up the freed space", () => {
-  assert.deepEqual(piecesAfter(extent(0, 128, 1), extent(9, 1, 2)), []);
-  assert.deepEqual(piecesAfter(extent(0, 128, 1)), []);
 });
 
 /** A model of a grain with snapshots: the contents of each version, the current one first. */
@@ -132,7 +114,7 @@ class Grain {
   rewrite(planned: readonly NewChunk[]): void {
     const stored = planned.map((chunk) => {
       const key = Buffer.alloc(32, this.chunks.length);
-      this.chunks.push(Buffer.from(contentOf(chunk, (old) => this.chunks[old[0]!]!)!));
+      this.chunks.push(Buffer.from(contentOf(chunk, (old) => this.chunks[old.key[0]!]!)!));
       return { ...chunk, key, owner: noOwner, holders: [1] };
     });
     this.records = this.records.map((extents) => repointed(extents, stored) ?? extents);
@@ -158,29 +140,33 @@ class Grain {
 }
 
 test("rewrites preserve every version of a grain, encrypted or not, and free old chunks", () => {
-  const counts = { packed: 0, split: 0 };
   for (let seed = 1; seed <= 300; seed += 1) {
     const prng = new Prng(seed);
-    const unit = prng.pick([1, 8, 8]);
+    const unit = prng.pick([1, 1, 8]);
     const grain = new Grain(prng.chance(0.5));
-    grain.write(0, prng.fill(Buffer.alloc(sectorsPerGrain * sectorBytes)));
-    for (let left = prng.between(2, 20); left > 0; left -= 1) {
+    const plan = () => planPack(grain.records[0]!, sourcesOf(grain.records));
+    if (prng.chance(0.7)) grain.write(0, prng.fill(Buffer.alloc(sectorsPerGrain * sectorBytes)));
+    for (let left = prng.between(2, 30); left > 0; left -= 1) {
       const from = prng.between(0, sectorsPerGrain / unit - 1);
-      const units = Math.min(prng.between(1, 12), sectorsPerGrain / unit - from);
+      const units = Math.min(prng.between(1, 32 / unit), sectorsPerGrain / unit - from);
+      // A host may write between a plan and its rewrite.
+      const earlier = prng.chance(0.2) ? plan().chunks : [];
       grain.write(from * unit, prng.fill(Buffer.alloc(units * unit * sectorBytes)));
+      grain.rewrite(earlier);
       if (prng.chance(0.15)) grain.snapshot();
     }
-    const sources = sourcesOf(grain.records);
-    const packed = prng.chance(0.5) ? planPack(grain.records[0]!, sources, options) : null;
-    const planned = packed ?? [...sources.values()].flatMap(planSplit);
-    counts[packed === null ? "split" : "packed"] += 1;
-    grain.rewrite(planned);
+    const { chunks, sources } = plan();
+    grain.rewrite(chunks);
     grain.check(`seed ${seed}`);
-    const named = [...sourcesOf(grain.records).values()];
-    for (const { source } of planned.flatMap(({ parts }) => parts)) {
-      assert.ok(!named.some(({ key }) => key.equals(source.key)), `seed ${seed}: still named`);
-    }
-    if (unit === 8) assert.ok(named.every(({ isRead }) => !isRead.includes(0) || packed !== null));
+    const named = sourcesOf(grain.records);
+    assert.ok(
+      !sources.some((source) => named.has(sourceName(source))),
+      `seed ${seed}: still named`,
+    );
+    assert.ok(
+      [...named.values()].every(({ isRead }) => !isRead.includes(0)),
+      `seed ${seed}: hidden`,
+    );
+    assert.deepEqual(plan().chunks, [], `seed ${seed}: packing ends`);
   }
-  assert.ok(counts.packed > 50 && counts.split > 50, JSON.stringify(counts));
 });

@@ -1,4 +1,4 @@
-import { keepsUnits } from "../../crypt/unit-cut.ts";
+import { rangeToDecrypt } from "../../crypt/volume-cipher.ts";
 import { unitSectors } from "../../crypt/xts.ts";
 import { recordBytesInBatch } from "../../log/batch-format.ts";
 import {
@@ -9,40 +9,43 @@ import {
   withForm,
   withKeyDomain,
 } from "../../map/table/grain.ts";
-import { type HeldChunk, partBytesOf, type SizedChunk } from "../../map/table/stored-parts.ts";
+import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
 import { lend } from "../../memory/lent-memory.ts";
-import { sectorBytes } from "../../sizes.ts";
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
+import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
-import type { DefragOptions } from "./defrag-options.ts";
 
 /**
  * Small writes cause two problems. A large chunk is kept as long as any of its sectors is in use,
  * so its overwritten (*hidden*) sectors waste space. And a grain spread over many small chunks is
- * slow to read. A rewrite fixes either by copying sectors into new chunks:
+ * slow to read. A *pack* mends both: it copies the grain's present data into one chunk, and what
+ * only past records read into further ones.
  *
- * - a *split* copies a chunk's live sectors into smaller chunks, and frees the rest;
- * - a *pack* copies the grain's current data into one chunk.
- *
- * Every sector keeps its position in the grain, and all the grain's records, current and past, move
- * to the new chunks together. So snapshots store nothing twice, and ciphertext stays valid.
+ * All the grain's records move to the new chunks together, so snapshots store nothing twice.
  */
 
-export interface SectorRun {
-  readonly firstSector: number;
-  readonly sectorCount: number;
-}
+/** A rewrite holds its chunks in memory, and a journal can keep thousands in one grain. */
+export const rewriteChunksMax = 16;
 
-/** An existing chunk and its position in a grain. It may extend beyond the grain's ends. */
-export interface Source extends SectorRun, HeldChunk {
-  readonly keyDomain: number | undefined;
-  /** For each sector of the chunk, 1 if some record of the grain reads it. */
+/** A chunk that records of one grain name, as its first extent describes it. */
+export interface Source extends Extent {
+  /** For each sector of the chunk, 1 if a record reads it or needs it for decryption. */
   readonly isRead: Uint8Array;
 }
 
-/** A chunk that a rewrite will create. Sectors outside its `parts` are unused zero padding. */
-export interface NewChunk extends SectorRun {
+/** Sectors of an old chunk, and where they go in a new one. */
+interface Part {
+  readonly source: Source;
+  readonly fromSector: number;
+  readonly toSector: number;
+  sectorCount: number;
+}
+
+/** A chunk that a rewrite will create. Its parts follow one another without gaps. */
+export interface NewChunk {
+  sectorCount: number;
   readonly keyDomain: number | undefined;
-  readonly parts: readonly (SectorRun & { readonly source: Source })[];
+  readonly parts: Part[];
 }
 
 export type StoredChunk = NewChunk & HeldChunk;
@@ -50,149 +53,183 @@ export type StoredChunk = NewChunk & HeldChunk;
 /** The chunks that these records of one grain reference, by `sourceName`. */
 export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, Source> {
   const sources = new Map<string, Source>();
-  for (const extent of records.flat().filter(hasStoredChunk)) {
-    const { key, owner, holders, keyDomain, chunkSector, chunkSectors: sectorCount } = extent;
-    const firstSector = extent.firstSector - chunkSector;
-    const name = sourceName(plainKeyOf(extent), firstSector);
-    let source = sources.get(name);
-    if (source === undefined) {
-      const isRead = new Uint8Array(sectorCount);
-      const place = { firstSector, sectorCount, key, owner, holders, keyDomain, isRead };
-      source = withForm(place, extent);
-      sources.set(name, source);
+  for (const extents of records) {
+    for (const extent of extents.filter(hasStoredChunk)) {
+      const name = sourceName(extent);
+      let source = sources.get(name);
+      if (source === undefined) {
+        source = { ...extent, isRead: pooledZeros(extent.chunkSectors) };
+        sources.set(name, source);
+      }
+      source.isRead.fill(1, ...neededRange(extent));
     }
-    source.isRead.fill(1, chunkSector, chunkSector + extent.sectorCount);
   }
   return sources;
 }
 
-/** A chunk may appear at several positions in a grain. Each position is a separate source. */
-function sourceName(key: Buffer, firstSector: number): string {
-  return `${keyName(key)}${firstSector}`;
+export function sourceName(extent: Extent): string {
+  const name = keyName(plainKeyOf(extent));
+  return extent.keyDomain === undefined
+    ? name
+    : `${name}${extent.keyDomain}/${unitOffsetOf(extent)}`;
 }
 
-function sourceNameOf(extent: Extent): string {
-  return sourceName(plainKeyOf(extent), extent.firstSector - extent.chunkSector);
+/** The sectors of its chunk that an extent needs. A unit of ciphertext decrypts only as a whole. */
+function neededRange(extent: Extent): [from: number, to: number] {
+  const { firstSector, sectorCount, chunkSector, keyDomain } = extent;
+  if (keyDomain === undefined) return [chunkSector, chunkSector + sectorCount];
+  const { wanted } = rangeToDecrypt(extent, firstSector, firstSector + sectorCount);
+  const shift = chunkSector - firstSector;
+  return [wanted.firstSector + shift, wanted.endSector + shift];
 }
 
-/** The log space that one copy of each of these chunks takes. */
-export function logBytesOf(chunks: readonly SectorRun[]): number {
+/** The first sector of the chunk that begins a unit of encryption. */
+function unitOffsetOf({ firstSector, chunkSector }: Extent): number {
+  return (chunkSector - firstSector) & (unitSectors - 1);
+}
+
+/** The sectors of a chunk that can go anywhere. Ciphertext outside whole units cannot (xts.ts). */
+function movableRange(source: Source): [from: number, to: number] {
+  if (source.keyDomain === undefined) return [0, source.chunkSectors];
+  const from = Math.min(unitOffsetOf(source), source.chunkSectors);
+  return [from, source.chunkSectors - ((source.chunkSectors - from) % unitSectors)];
+}
+
+export function readSectorsOf({ isRead }: Source): number {
+  let count = 0;
+  for (let at = 0; at < isRead.length; at += 1) count += isRead[at]!;
+  return count;
+}
+
+/** The space that one copy of each of these chunks takes. */
+export function logBytesOf(chunks: readonly { readonly sectorCount: number }[]): number {
   return chunks.reduce((sum, run) => sum + recordBytesInBatch(run.sectorCount * sectorBytes), 0);
 }
 
-/** The log space that the chunk takes on each of its holders, as a copy or a fragment. */
+/** The space that the chunk takes on each of its holders, as a copy or a fragment. */
 export function heldBytesOf(source: Source): number {
-  return recordBytesInBatch(partBytesOf(chunkOf(source)));
+  return recordBytesInBatch(partBytesOf(source));
 }
 
-export function chunkOf(source: Source): SizedChunk {
-  return { ...source, chunkSectors: source.sectorCount };
+/** A plan that stores the chunk again as it is, for a change of its form. */
+export function planWhole(source: Source): NewChunk {
+  const { chunkSectors: sectorCount, keyDomain } = source;
+  return { sectorCount, keyDomain, parts: [{ source, fromSector: 0, toSector: 0, sectorCount }] };
+}
+
+export interface Pack {
+  readonly chunks: readonly NewChunk[];
+  /** The chunks that no record needs afterwards. */
+  readonly sources: readonly Source[];
+  /** The present sectors that are merged with those of the largest source. */
+  readonly scatteredSectors: number;
 }
 
 /**
- * Plans the smaller chunks that will keep the source chunk's live sectors. Their size matches the
- * apparent size of the host's overwrites, and is at least 4 KiB. The next such write then replaces
- * a whole chunk, so no byte is split twice.
- */
-export function planSplit(source: Source): NewChunk[] {
-  const runs = runsOf(source.keyDomain === undefined ? source : inWholeUnits(source));
-  // Infer the overwrite size: every border between live and dead sectors is a multiple of it.
-  const borders = runs
-    .flatMap((run) => [run.firstSector, endOf(run)])
-    .filter((sector) => sector > source.firstSector && sector < endOf(source))
-    .reduce((bits, sector) => bits | sector, 0);
-  const pieceSectors = Math.max(unitSectors, borders & -borders);
-  return runs.flatMap((run) => {
-    const pieces: NewChunk[] = [];
-    for (let firstSector = run.firstSector; firstSector < endOf(run); ) {
-      const end = Math.min(endOf(run), firstSector - (firstSector % pieceSectors) + pieceSectors);
-      const piece = { firstSector, sectorCount: end - firstSector };
-      pieces.push({ ...piece, keyDomain: source.keyDomain, parts: [{ ...piece, source }] });
-      firstSector = end;
-    }
-    return pieces;
-  });
-}
-
-/** Rounds the live sectors out to encryption units, which decrypt only as a whole (xts.ts). */
-function inWholeUnits(source: Source): Source {
-  const isRead = source.isRead.slice();
-  const firstUnit = Math.ceil(source.firstSector / unitSectors) * unitSectors - source.firstSector;
-  for (let at = firstUnit; at + unitSectors <= isRead.length; at += unitSectors) {
-    const unit = isRead.subarray(at, at + unitSectors);
-    if (unit.includes(1)) unit.fill(1);
-  }
-  return { ...source, isRead };
-}
-
-/** The contiguous ranges of the source chunk's live sectors, as offsets in the grain. */
-function runsOf({ firstSector, isRead }: Source): SectorRun[] {
-  const runs: SectorRun[] = [];
-  for (let from = isRead.indexOf(1); from >= 0; ) {
-    const found = isRead.indexOf(0, from);
-    const to = found < 0 ? isRead.length : found;
-    runs.push({ firstSector: firstSector + from, sectorCount: to - from });
-    from = isRead.indexOf(1, to);
-  }
-  return runs;
-}
-
-/** A grain is merged into one chunk only if at most one in this many sectors would be a hole. */
-const holeShare = 4;
-
-/**
- * Plans to merge the grain's current data into one chunk, from its first mapped sector to its last.
- * Returns null if the grain should stay as it is. `sources` must cover all the grain's versions.
- * Sectors that only snapshots read get chunks of their own, so that the old chunks can be freed.
+ * Plans a pack of the sources that `mayMove`, which must come from all the grain's records. Each
+ * pack leaves fewer sectors or fewer present chunks, so packing ends: then the plan is empty.
  */
 export function planPack(
   present: readonly Extent[],
   sources: ReadonlyMap<string, Source>,
-  options: Pick<DefragOptions, "chunksMin" | "wasteSectorsMin">,
-): NewChunk[] | null {
-  const [first] = present;
-  if (first === undefined) return null;
-  const { firstSector, keyDomain } = first;
-  if (present.some((extent) => !hasStoredChunk(extent) || extent.keyDomain !== keyDomain))
-    return null;
-  const span = { firstSector, sectorCount: endOf(present.at(-1)!) - firstSector };
-  const parts = present.map((extent) => {
-    const source = sources.get(sourceNameOf(extent))!;
-    return { firstSector: extent.firstSector, sectorCount: extent.sectorCount, source };
-  });
-  const old = new Map(parts.map(({ source }) => [keyName(source.key), source]));
-  if (old.size < 2 || (span.sectorCount - sectorsIn(parts)) * holeShare > span.sectorCount) {
-    return null;
+  mayMove: (source: Source) => boolean = () => true,
+): Pack {
+  const hasHidden = (source: Source) => source.isRead.includes(0);
+  const isRagged = (source: Source) => {
+    const [from, to] = movableRange(source);
+    return to - from < source.chunkSectors;
+  };
+  const stored = present.filter(hasStoredChunk);
+  const reads = stored
+    .map((extent) => ({ extent, source: sources.get(sourceName(extent))! }))
+    .filter(({ source }) => source.keyDomain === stored[0]!.keyDomain)
+    .filter(({ source }) => (hasHidden(source) || !isRagged(source)) && mayMove(source));
+  const presentSectors = new Map<Source, number>();
+  for (const { extent, source } of reads) {
+    presentSectors.set(source, (presentSectors.get(source) ?? 0) + extent.sectorCount);
   }
-  const rests = [...new Set(parts.map(({ source }) => source))].flatMap((source) => {
-    const isRead = source.isRead.slice();
-    for (const part of parts) {
-      const from = part.firstSector - source.firstSector;
-      if (part.source === source) isRead.fill(0, from, from + part.sectorCount);
+  const packer = new Packer();
+  if (presentSectors.size > 1 || reads.some(({ source }) => hasHidden(source))) {
+    for (const { extent, source } of reads) packer.take(source, ...neededRange(extent));
+    packer.closeChunk();
+  }
+  const others = [...sources.values()].filter(
+    (source) => !presentSectors.has(source) && hasHidden(source) && mayMove(source),
+  );
+  const moved = [...packer.sources, ...others.slice(0, rewriteChunksMax)];
+  for (const source of moved) packer.take(source, 0, source.chunkSectors);
+  const counts = [...presentSectors.values()];
+  const scatteredSectors = counts.reduce((sum, count) => sum + count, -Math.max(0, ...counts));
+  return { chunks: packer.chunks, sources: moved, scatteredSectors };
+}
+
+/** Fills new chunks with sectors of old ones, and takes each sector only once. */
+class Packer {
+  readonly chunks: NewChunk[] = [];
+  /** For each sector of a source, 1 until it has been taken. */
+  readonly #left = new Map<Source, Uint8Array>();
+  #open: NewChunk | null = null;
+
+  get sources(): Iterable<Source> {
+    return this.#left.keys();
+  }
+
+  closeChunk(): void {
+    this.#open = null;
+  }
+
+  /** Takes the sectors in [from, to) of the source that are read. */
+  take(source: Source, from: number, to: number): void {
+    let left = this.#left.get(source);
+    if (left === undefined) this.#left.set(source, (left = Buffer.from(source.isRead)));
+    const [movableFrom, movableTo] = movableRange(source);
+    for (let at = from; at < to; ) {
+      if (left[at] === 0) {
+        at += 1;
+        continue;
+      }
+      // Sectors that were encrypted singly get a chunk that is too short to look like a unit.
+      const isMovable = at >= movableFrom && at < movableTo;
+      const chunk = isMovable ? this.#openFor(source) : this.#newChunk(source);
+      const border = at < movableFrom ? movableFrom : isMovable ? movableTo : to;
+      const end = Math.min(to, border, at + sectorsPerGrain - chunk.sectorCount);
+      const part = { source, fromSector: at, toSector: chunk.sectorCount, sectorCount: 0 };
+      for (; at < end && left[at] === 1; at += 1) left[at] = 0;
+      part.sectorCount = at - part.fromSector;
+      chunk.parts.push(part);
+      chunk.sectorCount += part.sectorCount;
     }
-    return planSplit({ ...source, isRead });
-  });
-  const freedSectors = sectorsIn([...old.values()]) - sectorsIn([span, ...rests]);
-  if (old.size < options.chunksMin && freedSectors < options.wasteSectorsMin) return null;
-  // The ciphertext is copied as it is, so every sector must stay in the same encryption unit.
-  if (keyDomain !== undefined && !present.every((extent) => keepsUnits(extent, span))) return null;
-  return [...rests, { ...span, keyDomain, parts }];
+  }
+
+  #openFor(source: Source): NewChunk {
+    const open = this.#open;
+    const fits = open !== null && open.keyDomain === source.keyDomain;
+    this.#open = fits && open.sectorCount < sectorsPerGrain ? open : this.#newChunk(source);
+    return this.#open;
+  }
+
+  #newChunk({ keyDomain }: Source): NewChunk {
+    const chunk = { sectorCount: 0, keyDomain, parts: [] };
+    this.chunks.push(chunk);
+    return chunk;
+  }
 }
 
 /**
  * Assembles the planned chunk's bytes, which the caller must return with `giveBack`. Returns null
- * if an old chunk's length disagrees with the map.
+ * if an old chunk is missing, or if its length disagrees with the map.
  */
-export function contentOf(chunk: NewChunk, bytesOf: (key: Buffer) => Buffer): Buffer | null {
-  const isFitting = ({ source }: NewChunk["parts"][number]) =>
-    bytesOf(plainKeyOf(source)).length === source.sectorCount * sectorBytes;
-  if (!chunk.parts.every(isFitting)) return null;
-  const content = lend(chunk.sectorCount * sectorBytes);
-  if (sectorsIn(chunk.parts) < chunk.sectorCount) content.fill(0);
-  for (const { firstSector, sectorCount, source } of chunk.parts) {
-    const from = (firstSector - source.firstSector) * sectorBytes;
-    const to = (firstSector - chunk.firstSector) * sectorBytes;
-    bytesOf(plainKeyOf(source)).copy(content, to, from, from + sectorCount * sectorBytes);
+export function contentOf(
+  { sectorCount, parts }: NewChunk,
+  bytesOf: (source: Source) => Buffer | undefined,
+): Buffer | null {
+  const isFitting = ({ source }: Part) =>
+    bytesOf(source)?.length === source.chunkSectors * sectorBytes;
+  if (!parts.every(isFitting)) return null;
+  const content = lend(sectorCount * sectorBytes);
+  for (const { source, fromSector, toSector, sectorCount } of parts) {
+    const from = fromSector * sectorBytes;
+    bytesOf(source)!.copy(content, toSector * sectorBytes, from, from + sectorCount * sectorBytes);
   }
   return content;
 }
@@ -200,21 +237,23 @@ export function contentOf(chunk: NewChunk, bytesOf: (key: Buffer) => Buffer): Bu
 /**
  * Points every copied sector of the extents at its new chunk. Returns null if none was copied.
  * Chunks are immutable, so this is valid for any record of the grain, even one written after the
- * plan was made. A sector that is in two new chunks moves to the later one.
+ * plan was made.
  */
 export function repointed(
   extents: readonly Extent[],
   chunks: readonly StoredChunk[],
 ): readonly Extent[] | null {
+  const byName = Map.groupBy(extents.filter(hasStoredChunk), sourceName);
   const moved: Extent[] = [];
   for (const chunk of chunks) {
     const { key, owner, holders, sectorCount: chunkSectors } = chunk;
-    for (const part of chunk.parts) {
-      for (const extent of extents) {
-        const firstSector = Math.max(part.firstSector, extent.firstSector);
-        const sectorCount = Math.min(endOf(part), endOf(extent)) - firstSector;
-        if (sectorCount <= 0 || !isFrom(extent, part.source)) continue;
-        const chunkSector = firstSector - chunk.firstSector;
+    for (const { source, fromSector, toSector, sectorCount: partSectors } of chunk.parts) {
+      for (const extent of byName.get(sourceName(source)) ?? []) {
+        const from = Math.max(fromSector, extent.chunkSector);
+        const to = Math.min(fromSector + partSectors, extent.chunkSector + extent.sectorCount);
+        if (to <= from) continue;
+        const firstSector = extent.firstSector + from - extent.chunkSector;
+        const [sectorCount, chunkSector] = [to - from, toSector + from - fromSector];
         const place = { firstSector, sectorCount, chunkSector, chunkSectors, key, owner, holders };
         addJoined(moved, withForm(withKeyDomain(place, chunk.keyDomain), chunk));
       }
@@ -238,27 +277,13 @@ function inNewForm(extent: Extent, chunks: readonly StoredChunk[]): Extent {
   );
 }
 
-function isFrom(extent: Extent, source: Source): boolean {
-  const isThere = extent.firstSector - extent.chunkSector === source.firstSector;
-  if (!isThere || extent.keyDomain !== source.keyDomain) return false;
-  return plainKeyOf(extent).equals(plainKeyOf(source));
-}
-
 /** Appends the extent, or extends the last one if they are contiguous in the same chunk. */
 function addJoined(extents: Extent[], next: Extent): void {
   const last = extents.at(-1);
   const goesOn =
     last?.key === next.key &&
-    endOf(last) === next.firstSector &&
+    last.firstSector + last.sectorCount === next.firstSector &&
     last.chunkSector + last.sectorCount === next.chunkSector;
   if (!goesOn) extents.push(next);
   else extents[extents.length - 1] = { ...last, sectorCount: last.sectorCount + next.sectorCount };
-}
-
-function endOf({ firstSector, sectorCount }: SectorRun): number {
-  return firstSector + sectorCount;
-}
-
-function sectorsIn(runs: readonly SectorRun[]): number {
-  return runs.reduce((sum, { sectorCount }) => sum + sectorCount, 0);
 }

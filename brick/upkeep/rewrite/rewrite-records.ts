@@ -45,8 +45,12 @@ export function readRecords(
 }
 
 /** Rereads the grain's records and points them at the new chunks. Omits unchanged records. */
-export function movedRecords(at: GrainInShard, chunks: readonly StoredChunk[]): RewrittenRecord[] {
-  return readRecords(at).flatMap(({ generation, value, covered }) => {
+export function movedRecords(
+  at: GrainInShard,
+  chunks: readonly StoredChunk[],
+  records?: readonly TableEntry[],
+): RewrittenRecord[] {
+  return readRecords(at, records).flatMap(({ generation, value, covered }) => {
     const extents = repointed(value.extents, chunks) ?? (covered.length > 0 ? value.extents : null);
     return extents === null ? [] : [{ generation, record: encodeGrain({ ...value, extents }) }];
   });

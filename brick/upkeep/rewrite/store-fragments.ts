@@ -6,6 +6,7 @@ import {
 } from "../../chunk/chunk-messages.ts";
 import { cutChunk, fragmentName } from "../../chunk/fragment.ts";
 import type { ChunkOrigin } from "../../chunk/key.ts";
+import { grainTagOf } from "../../chunk/owner.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { type Code, fragmentBricks } from "../../cluster/volume-codes.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -31,7 +32,7 @@ export async function storeFragments(
   const dataFragments = code.dataFragments!;
   const puts = cutChunk(key, content, dataFragments, holders.length).map((bytes, index) => {
     const name = fragmentName(key, dataFragments, index);
-    const body = encodeChunkPut(name, origin, bytes, state.gcEpoch);
+    const body = encodeChunkPut(name, origin, bytes, state.gcEpoch, "new", grainTagOf(origin));
     return new Promise<boolean>((resolve) => {
       calls.call(holders[index]!, chunkPutMessage, body, storeTimeoutMs, (reply) => {
         const status = reply.ok ? decodeChunkPutReply(reply.body) : null;

@@ -72,7 +72,7 @@ test("a copy equals its source, moves no data, and is unaffected by later source
   assert.equal(gateway.attached.ranges.heldCount, 0);
 });
 
-/** Defragments a grain into one chunk, and deletes its old chunks from every brick. */
+/** Compacts a grain into one chunk, and deletes its old chunks from every brick. */
 function compact({ cluster }: Bench, grain: number): void {
   const { branch } = cluster.volume;
   const sectors = cluster.shards[shardOf(cluster.volume, grain)]!.grains.get(`${branch}/${grain}`)!;

@@ -196,7 +196,7 @@ export class SnapshotReader implements SnapshotSource {
   }
 
   /**
-   * A chunk that is not found may have been replaced by defragmentation, so the map is looked up
+   * A chunk that is not found may have been replaced by compaction, so the map is looked up
    * again. The data is lost only if the map still references the same chunk in the same form.
    */
   async #readGrain(

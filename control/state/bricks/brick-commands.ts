@@ -71,6 +71,7 @@ export const spacePressure = z.object({
   storedBytes: counter,
   releasedBytes: counter,
   hiddenBytes: counter,
+  debtBytes: counter.optional(),
   lastSweptBytes: counter,
   short: z.boolean(),
   throttled: z.boolean(),

@@ -164,7 +164,7 @@ test("a restore counts what other restores have yet to fetch, unless it is force
 
 test("a restore that fits only coded waits for its conversion, and fills no brick", async () => {
   const { cluster, addBackup } = await withRepository(200, {
-    defragOptions: { coldAfterMs: 60_000 },
+    rewriteOptions: { coldAfterMs: 60_000 },
   });
   await cluster.run(2000);
   const bricks = () => Object.values(cluster.state.bricks);

@@ -19,8 +19,8 @@ async function startWith(build: FeatureLevels) {
   const cluster = await SimCluster.start({
     gcEveryMs: 500,
     levelsOf: (brick) => builds.get(brick)!,
-    // Defragment constantly: its notice to gateways is a message that only the new build knows.
-    defragOptions: { chunksMin: 2, wasteSectorsMin: 8, idleMs: 0, walkEveryMs: 200 },
+    // Compact constantly: its notice to gateways is a message that only the new build knows.
+    rewriteOptions: { compactAfterMs: 200 },
   });
   return { cluster, builds };
 }
@@ -71,12 +71,12 @@ test("a rolling upgrade under load enables new features once all bricks have the
     value: { level: 2, levelBefore: 1 },
   });
   await cluster.until(() => cluster.state.level === nextBuild.newest);
-  const compacted = () => cluster.sum((node) => node.defrag.counters.grains);
+  const compacted = () => cluster.sum((node) => node.compactor.counters.grains);
   const before = compacted();
   await writeFor(cluster, 1000);
   await cluster.until(() => compacted() > before && understood.length > 0, 120_000);
   assert.ok(understood.every(Boolean));
-  // Garbage collection gets the time to delete what defragmentation has replaced.
+  // Garbage collection gets the time to delete what compaction has replaced.
   await cluster.run(sized({ gate: 5000, release: 35_000 }));
   await cluster.disk.verify();
 });

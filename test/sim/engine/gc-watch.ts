@@ -1,3 +1,4 @@
+import { isReleasable } from "../../../brick/chunk/owner.ts";
 import { mayGetReleases } from "../../../brick/cluster/epochs.ts";
 import { leadingRole } from "../../../brick/map/replica/requests.ts";
 import { isLeadConfirmed } from "../../../brick/map/replica/upkeep-changes.ts";
@@ -144,7 +145,8 @@ export class GcWatch {
             for (const brick of extent.holders.filter((at) => mayGetReleases(state, at))) {
               const store = nodes.get(brick)?.store;
               const owner = store?.protection.obeysReleases && store.chunks.ownerOf(extent.key);
-              if (!owner || owner === extent.owner || this.#isHarmed(brick)) continue;
+              if (!owner || !isReleasable(owner) || owner === extent.owner || this.#isHarmed(brick))
+                continue;
               return `branch ${branch} grain ${grain}: brick ${brick} knows of another owner only`;
             }
             const needed = Math.min(copies, extent.holders.length);

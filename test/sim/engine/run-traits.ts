@@ -13,17 +13,14 @@ export function isEncrypted(seed: number): boolean {
   return new Prng(seed + 0.125 * 2 ** 32).chance(encryptedShare);
 }
 
-/** Share of runs that defragment grains eagerly. */
-const defraggingShare = 0.5;
-export const defragOptions = {
-  chunksMin: 2,
-  wasteSectorsMin: 8,
-  idleMs: 0,
-  walkEveryMs: 300,
+/** Share of runs that compact grains eagerly. */
+const compactingShare = 0.5;
+export const rewriteOptions = {
+  compactAfterMs: 300,
 };
 
-export function isDefragging(seed: number): boolean {
-  return new Prng(seed + 0.375 * 2 ** 32).chance(defraggingShare);
+export function isCompacting(seed: number): boolean {
+  return new Prng(seed + 0.375 * 2 ** 32).chance(compactingShare);
 }
 
 /** Share of runs in which a volume uses only two of the eight shards. */

@@ -12,7 +12,7 @@ import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";
 import type { HealOptions } from "../../../brick/upkeep/repair/heal-options.ts";
-import type { DefragOptions } from "../../../brick/upkeep/rewrite/defrag-options.ts";
+import type { RewriteOptions } from "../../../brick/upkeep/rewrite/rewrite-options.ts";
 import type { BackupSource } from "../../../brick/volume/restore/volume-restore.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
 import { type Bootstrap, bootstrapDefault } from "../../../control/control.ts";
@@ -56,7 +56,7 @@ export interface SimClusterOptions {
   readonly copyBytesPerSecondMax?: number;
   /** The range of feature levels that each brick's software supports. */
   readonly levelsOf?: (brick: BrickNumber) => FeatureLevels;
-  readonly defragOptions?: Partial<DefragOptions>;
+  readonly rewriteOptions?: Partial<RewriteOptions>;
   /** The volume is encrypted. */
   readonly encrypt?: boolean;
   /** The capacity of each brick. Setting it also makes the log segments small. */
@@ -426,8 +426,8 @@ export class SimBricks {
       }),
       applyEntry: this.#applyChecked,
       ...(this.options.levelsOf !== undefined && { levels: this.options.levelsOf(brick) }),
-      ...(this.options.defragOptions !== undefined && {
-        defragOptions: this.options.defragOptions,
+      ...(this.options.rewriteOptions !== undefined && {
+        rewriteOptions: this.options.rewriteOptions,
       }),
       ...(this.options.memory !== undefined && { memory: memoryOf(this.options.memory) }),
       ...(this.options.backups !== undefined && { backups: this.options.backups(platform) }),

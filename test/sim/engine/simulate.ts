@@ -29,12 +29,12 @@ import type { PartitionKind } from "./partitions.ts";
 import { ReservationContest, type ReservationContestCounts } from "./reservation-contest.ts";
 import { Resets } from "./resets.ts";
 import {
-  defragOptions,
   growsShards,
-  isDefragging,
+  isCompacting,
   isEncrypted,
   isNarrow,
   pinOf,
+  rewriteOptions,
   takesSnapshots,
 } from "./run-traits.ts";
 import { keepDoing, patienceMs, type Scene } from "./scene.ts";
@@ -98,8 +98,8 @@ export interface SimulationReport {
   readonly copiedBytes: number;
   readonly settleBytes: number;
   readonly transferBytes: number;
-  /** Grains that the bricks running at the end have defragmented. */
-  readonly defraggedGrains: number;
+  /** Grains that the bricks running at the end have compacted. */
+  readonly compactedGrains: number;
   /** null if garbage collection ran at its usual pace and was not checked. */
   readonly gc: GcReport | null;
 }
@@ -191,8 +191,8 @@ class Run {
       encrypt: isEncrypted(seed),
       ...(isFullRun(seed, options.dials) && { capacityBytes: fullBrickBytes }),
       machines: machinesOf(options),
-      defragOptions: {
-        ...(isDefragging(seed) && defragOptions),
+      rewriteOptions: {
+        ...(isCompacting(seed) && rewriteOptions),
         ...(coldAfterMs !== null && { coldAfterMs }),
       },
       ...(options.gcEveryMs !== undefined && { gcEveryMs: options.gcEveryMs }),
@@ -333,9 +333,9 @@ class Run {
     const { world, nodes } = this.#cluster;
     let settleBytes = 0;
     let transferBytes = 0;
-    let defraggedGrains = 0;
-    for (const { map, defrag } of nodes.values()) {
-      defraggedGrains += defrag.counters.grains;
+    let compactedGrains = 0;
+    for (const { map, compactor } of nodes.values()) {
+      compactedGrains += compactor.counters.grains;
       settleBytes += map.counters.settleBytes;
       transferBytes += map.counters.transferBytes;
     }
@@ -369,7 +369,7 @@ class Run {
       copiedBytes: this.#cluster.copiedBytes,
       settleBytes,
       transferBytes,
-      defraggedGrains,
+      compactedGrains,
       gc: this.#gc?.report() ?? null,
     };
   }

@@ -131,8 +131,8 @@ async function wander(chain: CloneChain): Promise<void> {
 
 async function runChain(seed: number): Promise<void> {
   const [encrypt, isCoded, isPinned] = [seed % 2 === 0, seed % 3 === 0, seed % 5 === 0];
-  const defragOptions = { coldAfterMs: 1000 };
-  const options = { seed, gcEveryMs, encrypt, defragOptions, bricks: isCoded ? 4 : 3 };
+  const rewriteOptions = { coldAfterMs: 1000 };
+  const options = { seed, gcEveryMs, encrypt, rewriteOptions, bricks: isCoded ? 4 : 3 };
   const chain = await CloneChain.begin(options, 32);
   const { cluster } = chain;
   const name = volumeName;

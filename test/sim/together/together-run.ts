@@ -48,7 +48,7 @@ export async function runTogether(
     bricks: prng.between(4, 6),
     shardCount: 4,
     ...brickSizes,
-    defragOptions: { coldAfterMs: prng.pick([10_000, 20_000]) },
+    rewriteOptions: { coldAfterMs: prng.pick([10_000, 20_000]) },
     oslo: { bricks: 2, shardCount: 2, capacityBytes: GiB },
   });
   const run = new TogetherRun(sites, onLog);

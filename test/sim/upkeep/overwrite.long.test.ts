@@ -123,10 +123,10 @@ test("rewriting identical data is not counted as garbage", async () => {
   assert.equal(garbageBytes(), 2 * grainBytes);
 });
 
-test("with ample space, partly overwritten chunks count as reclaimable but are not split", async () => {
-  const never = { chunksMin: 1000, wasteSectorsMin: 1000 };
-  const { cluster, host } = await startSmall({ defragOptions: never });
-  await host.append(host.blocksFor(0.25));
+test("with ample space, partly overwritten chunks count as reclaimable but are not compacted", async () => {
+  const never = { compactAfterMs: 3_600_000 };
+  const { cluster, host } = await startSmall({ rewriteOptions: never });
+  await host.append(host.blocksFor(0.2));
   const grainCount = host.filledCount / 16;
   for (let grain = 0; grain < grainCount; grain += 1) {
     await host.complete(host.write({ first: 16 * grain, count: 8 }));
@@ -138,12 +138,12 @@ test("with ample space, partly overwritten chunks count as reclaimable but are n
   assert.ok(reclaimableBytes >= hiddenBytes);
   assert.ok(Math.abs(usedBytes - writtenBytes) < MiB, `${usedBytes} used`);
   assert.equal(
-    cluster.sum(({ splitter }) => splitter.counters.grains),
+    cluster.sum(({ compactor }) => compactor.counters.grains),
     0,
   );
 });
 
-test("partly overwritten chunks that a copy shares are not split, as that would cost space", async () => {
+test("partly overwritten chunks that a copy shares are not compacted, as that would cost space", async () => {
   const { cluster, host } = await startSmall();
   await host.append(host.blocksFor(0.68));
   const content = host.content();
@@ -157,7 +157,7 @@ test("partly overwritten chunks that a copy shares are not split, as that would 
   await host.overwrite(host.filledCount / 8);
   await cluster.run(60_000);
   assert.equal(
-    cluster.sum(({ splitter }) => splitter.counters.grains),
+    cluster.sum(({ compactor }) => compactor.counters.grains),
     0,
   );
   await host.verify("copy", content);

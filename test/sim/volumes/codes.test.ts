@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeChunkPut } from "../../../brick/chunk/chunk-messages.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
-import { rewriteChunksMax } from "../../../brick/upkeep/rewrite/code-plan.ts";
+import { rewriteChunksMax } from "../../../brick/upkeep/rewrite/rewrite-plan.ts";
 import type { Command } from "../../../control/state/commands.ts";
 import { messageType } from "../../formats/message-table.ts";
 import {
@@ -126,7 +126,7 @@ async function goThroughCodes(encrypt: boolean): Promise<void> {
 }
 
 test("data are coded once they are cold, and new writes stay in copies", async () => {
-  const cluster = await startForCodes({ defragOptions: { coldAfterMs: 10_000 } });
+  const cluster = await startForCodes({ rewriteOptions: { coldAfterMs: 10_000 } });
   await protect(cluster, { dataFragments: 2, now: false });
   assert.deepEqual(formsOf(cluster), ["1 of 2"]);
   assert.equal(countsOf(cluster).waitingBytes, dataBytes);
@@ -144,7 +144,7 @@ test("data are coded once they are cold, and new writes stay in copies", async (
 });
 
 test("other volumes neither restart the scans, nor repeat a request to code all data", async () => {
-  const cluster = await startForCodes({ defragOptions: { coldAfterMs: 3_600_000 } });
+  const cluster = await startForCodes({ rewriteOptions: { coldAfterMs: 3_600_000 } });
   await protect(cluster, { dataFragments: 2 });
   await cluster.disk.write(0, grainBytes);
   const name = "other";
@@ -247,7 +247,7 @@ test("grains that are trimmed while they wait for their turn are not coded", asy
 });
 
 test("coding waits while fewer than k + m bricks are up", async () => {
-  const cluster = await startForCodes({ defragOptions: { coldAfterMs: 2000 } });
+  const cluster = await startForCodes({ rewriteOptions: { coldAfterMs: 2000 } });
   const away = cluster.otherThan(...cluster.shard().members);
   await cluster.takeDown(away);
   const { storedBytes } = cluster;

@@ -12,7 +12,7 @@ import { encodeGrain, hasChunk, keyBytes } from "../../../brick/map/table/grain.
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
 import { UnreadRecords } from "../../../brick/upkeep/gc/unread-records.ts";
-import { planPack, planSplit, sourcesOf } from "../../../brick/upkeep/rewrite/rewrite-plan.ts";
+import { planPack, planWhole, sourcesOf } from "../../../brick/upkeep/rewrite/rewrite-plan.ts";
 import { movedRecords, readRecords } from "../../../brick/upkeep/rewrite/rewrite-records.ts";
 import type { SimPlatform } from "../../sim/platform/sim-platform.ts";
 import type { ShardHistory } from "./map-history.ts";
@@ -69,9 +69,11 @@ export class FuzzUpkeep {
     const at = { replica, ...readers, branch: ownBranch(branch), grain };
     const records = readRecords(at).map(({ value }) => value.extents);
     const sources = sourcesOf(records);
-    const eagerly = { chunksMin: 2, wasteSectorsMin: 0 };
-    const packed = this.#prng.chance(0.5) ? planPack(records[0] ?? [], sources, eagerly) : null;
-    const chunks = (packed ?? [...sources.values()].flatMap(planSplit)).map((chunk, nth) => {
+    const isPacked = this.#prng.chance(0.7);
+    const planned = isPacked
+      ? planPack(records[0] ?? [], sources).chunks
+      : [...sources.values()].map(planWhole);
+    const chunks = planned.map((chunk, nth) => {
       return {
         ...chunk,
         key: chunkKey(Buffer.from(`rewritten ${tag} ${nth}`)),

@@ -303,7 +303,7 @@ export class MapFuzz implements FuzzWorld {
     return this.volumes.cutting(branch);
   }
 
-  // Garbage collection and defragmentation.
+  // Garbage collection and compaction.
 
   /** Runs the action at the brick that leads the shard, if it is up. */
   #atPrimary(shard: number, action: (node: FuzzBrick, replica: Replica) => void): void {

@@ -166,12 +166,12 @@ export class ShardHistory {
   }
 
   /** Records that a rewrite stored a new chunk, whose sectors equal those of older chunks. */
-  noteRewrite({ key, firstSector, parts }: StoredChunk): void {
+  noteRewrite({ key, parts }: StoredChunk): void {
     this.fates.noteStored(key);
     for (const { source, ...part } of parts) {
-      for (let at = part.firstSector; at < part.firstSector + part.sectorCount; at += 1) {
-        const old = this.#content(source.key.toString("hex"), at - source.firstSector);
-        this.#sameAs.set(`${key.toString("hex")}+${at - firstSector}`, old);
+      for (let at = 0; at < part.sectorCount; at += 1) {
+        const old = this.#content(source.key.toString("hex"), part.fromSector + at);
+        this.#sameAs.set(`${key.toString("hex")}+${part.toSector + at}`, old);
       }
     }
   }

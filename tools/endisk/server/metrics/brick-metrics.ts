@@ -60,7 +60,7 @@ export function brickMetrics(parts: {
   meter: TrafficMeter;
 }): MetricSources {
   const { node, wire, commands, latencies, meter } = parts;
-  const { store, map, volumes, repair, heal, control, gc, defrag, splitter, coder } = node;
+  const { store, map, volumes, repair, heal, control, gc, compactor, coder } = node;
   return {
     // This return type makes the compiler reject a missing metric.
     values: (): Record<MetricName, number> => {
@@ -130,18 +130,16 @@ export function brickMetrics(parts: {
         endisk_gc_broadcasts_total: gc.counters.broadcasts,
         endisk_gc_corrections_total: gc.counters.corrections,
         endisk_gc_trims_total: gc.counters.trims,
-        endisk_defrag_grains_total: defrag.counters.grains,
-        endisk_defrag_bytes_total: defrag.counters.bytes,
-        endisk_defrag_refused_total: defrag.counters.refused,
-        endisk_defrag_failed_total: defrag.counters.failed,
+        endisk_compaction_debt_bytes: compactor.totals.debtBytes,
+        endisk_compaction_grains_total: compactor.counters.grains,
+        endisk_compaction_bytes_total: compactor.counters.bytes,
+        endisk_compaction_refused_total: compactor.counters.refused,
+        endisk_compaction_failed_total: compactor.counters.failed,
         endisk_flatten_records_total: map.counters.mergedRecords,
         endisk_code_bytes_total: coder.counters.bytes,
         endisk_code_failed_total: coder.counters.failed + coder.counters.refused,
         endisk_code_coded_bytes: branches.reduce((sum, { codedBytes }) => sum + codedBytes, 0),
         endisk_code_due_bytes: branches.reduce((sum, { dueBytes }) => sum + dueBytes, 0),
-        endisk_split_grains_total: splitter.counters.grains,
-        endisk_split_bytes_total: splitter.counters.bytes,
-        endisk_split_failed_total: splitter.counters.failed + splitter.counters.refused,
         endisk_gc_dropped_runs_total: gc.counters.droppedRuns,
         endisk_gc_dropped_records_total: gc.counters.droppedRecords,
         endisk_gc_released_chunks_total: store.counters.releasedChunks,

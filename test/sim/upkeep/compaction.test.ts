@@ -11,12 +11,7 @@ import { apiAt } from "../testing/sim-api.ts";
 const pieceBytes = 4 * KiB;
 const piecesPerGrain = grainBytes / pieceBytes;
 const answerMsMax = 60_000;
-const defragOptions = {
-  chunksMin: 4,
-  wasteSectorsMin: 16,
-  idleMs: 500,
-  walkEveryMs: 500,
-};
+const rewriteOptions = { compactAfterMs: 500 };
 
 /** A cluster whose volume was written in small pieces, so that its grains are fragmented. */
 class AgedScene {
@@ -26,7 +21,7 @@ class AgedScene {
   readonly #prng: Prng;
 
   constructor(seed: number, options: Partial<SimClusterOptions> = {}) {
-    const usual = { bricks: 3, shardCount: 1, volumeBytes: 64 * MiB, copies: 2, defragOptions };
+    const usual = { bricks: 3, shardCount: 1, volumeBytes: 64 * MiB, copies: 2, rewriteOptions };
     this.cluster = new SimCluster({ ...usual, gcEveryMs: 500, ...options, seed });
     this.#prng = new Prng(seed + 1000);
   }
@@ -93,10 +88,10 @@ class AgedScene {
 
   sum(counter: "grains" | "refused" | "failed" | "bytes"): number {
     const nodes = [...this.cluster.nodes.values()];
-    return nodes.reduce((sum, { defrag }) => sum + defrag.counters[counter], 0);
+    return nodes.reduce((sum, { compactor }) => sum + compactor.counters[counter], 0);
   }
 
-  async defragmented(...grains: number[]): Promise<void> {
+  async compacted(...grains: number[]): Promise<void> {
     const isOne = () => grains.every((grain) => this.chunksOf(grain) === 1);
     await this.cluster.world.runUntil(isOne, answerMsMax);
   }
@@ -117,7 +112,7 @@ for (const encrypt of [false, true]) {
     await scene.age(3);
     assert.equal(scene.chunksOf(1), piecesPerGrain);
     assert.equal(scene.sum("grains"), 0, "initiators are at work");
-    await scene.defragmented(0, 1, 2);
+    await scene.compacted(0, 1, 2);
     assert.equal(scene.record(1).extents.length, 1);
     assert.equal(scene.sum("grains"), 3);
     assert.equal(scene.sum("bytes"), 3 * grainBytes);
@@ -132,8 +127,8 @@ for (const encrypt of [false, true]) {
   });
 }
 
-test("a volume that is written once a second is defragmented between the writes", async () => {
-  const scene = new AgedScene(9, { defragOptions: { idleMs: 5000, walkEveryMs: 500 } });
+test("a volume that is written once a second is compacted between the writes", async () => {
+  const scene = new AgedScene(9, { rewriteOptions: { compactAfterMs: 1100 } });
   await scene.cluster.create();
   await scene.age(3);
   for (let second = 0; second < 10; second += 1) {
@@ -147,7 +142,7 @@ test("a volume that is written once a second is defragmented between the writes"
   await scene.check(1);
 });
 
-test("grains are not defragmented while the brick with the pinned copy is down", async () => {
+test("grains are not compacted while the brick with the pinned copy is down", async () => {
   const scene = new AgedScene(8, {
     bricks: 4,
     timing: { transferAfterMs: 2_000, stableAfterMs: 2_000 },
@@ -169,12 +164,12 @@ test("grains are not defragmented while the brick with the pinned copy is down",
   assert.equal(scene.chunksOf(0), piecesPerGrain);
   assert.equal(scene.sum("failed"), failed, "nothing is stored in vain");
   cluster.start(pin);
-  await scene.defragmented(0);
+  await scene.compacted(0);
   assert.equal(missingOnPin(cluster), null);
   await scene.check(1);
 });
 
-test("unmapped sectors of a defragmented grain stay unmapped", async () => {
+test("unmapped sectors of a compacted grain stay unmapped", async () => {
   const scene = new AgedScene(2);
   await scene.cluster.create();
   await scene.age(1);
@@ -188,7 +183,7 @@ test("unmapped sectors of a defragmented grain stay unmapped", async () => {
   };
   const before = await runsNow();
   assert.equal(before.length, 5);
-  await scene.defragmented(0);
+  await scene.compacted(0);
   assert.equal(scene.record(0).extents.length, 3);
   assert.deepEqual(await runsNow(), before);
   await scene.check(1);
@@ -205,15 +200,15 @@ test("a gateway rereads the address map if its cached records point to collected
   await scene.check(holder);
   const old = [0, 1].flatMap((grain) => scene.record(grain).extents);
   const gateway = scene.cluster.nodes.get(holder)!;
-  await scene.defragmented(0, 1);
+  await scene.compacted(0, 1);
   for (const { key } of old) await scene.swept(key);
-  const faults = gateway.volumes.stats.faults;
+  const { faults, lookups } = gateway.volumes.stats;
   for (const brick of scene.cluster.bricks) await scene.check(brick);
-  assert.ok(gateway.volumes.stats.missingCopyReads > 0, "its cache was never out of date");
+  assert.ok(gateway.volumes.stats.lookups > lookups, "its cache was never out of date");
   assert.equal(gateway.volumes.stats.faults, faults);
 });
 
-test("a grain is defragmented under a snapshot, and nothing is stored twice", async () => {
+test("a grain is compacted under a snapshot, and nothing is stored twice", async () => {
   const scene = new AgedScene(8);
   const { cluster } = scene;
   await cluster.create();
@@ -228,7 +223,7 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
   assert.ok((await cluster.world.complete(taken, answerMsMax)).ok);
   // Now the snapshot and the live volume share 15 of the 16 chunks of grain 0.
   await scene.write(0, 7);
-  await scene.defragmented(0, 1);
+  await scene.compacted(0, 1);
   await scene.swept(old[0]!.key);
   await scene.check(1);
   await cluster.world.runFor(61_000);
@@ -250,7 +245,7 @@ test("a grain is defragmented under a snapshot, and nothing is stored twice", as
   await scene.check(1);
 });
 
-test("a write to a grain that is being defragmented is kept", async () => {
+test("a write to a grain that is being compacted is kept", async () => {
   // No garbage collection runs during the test, so the merged chunk cannot expire.
   const scene = new AgedScene(4, { gcEveryMs: 600_000 });
   const { world } = scene.cluster;
@@ -272,7 +267,7 @@ test("a write to a grain that is being defragmented is kept", async () => {
   await scene.check(1);
 });
 
-test("a defragmented chunk is mapped only once all its copies are stored", async () => {
+test("a compacted chunk is mapped only once all its copies are stored", async () => {
   const scene = new AgedScene(5, { bricks: 2 });
   const { world } = scene.cluster;
   await scene.cluster.create();
@@ -283,11 +278,11 @@ test("a defragmented chunk is mapped only once all its copies are stored", async
   assert.equal(scene.chunksOf(0), piecesPerGrain);
   assert.equal(scene.sum("grains"), 0);
   world.network.filter = null;
-  await scene.defragmented(0);
+  await scene.compacted(0);
   assert.equal(shortOfCopies(scene.cluster), null);
 });
 
-test("a defragmented chunk that took two GC epochs to store is stored again", async () => {
+test("a compacted chunk that took two GC epochs to store is stored again", async () => {
   const scene = new AgedScene(7, { bricks: 2, gcEveryMs: 200 });
   const { world } = scene.cluster;
   await scene.cluster.create();
@@ -313,13 +308,13 @@ test("a defragmented chunk that took two GC epochs to store is stored again", as
   world.network.filter = null;
   await world.runUntil(() => scene.sum("refused") > 0, answerMsMax);
   assert.equal(scene.sum("grains"), 0);
-  await scene.defragmented(0);
+  await scene.compacted(0);
   assert.equal(shortOfCopies(scene.cluster), null);
 });
 
-test("defragmentation never maps a chunk that was stored two GC epochs ago", async () => {
-  const never = { ...defragOptions, chunksMin: 1000, wasteSectorsMin: 1000 };
-  const scene = new AgedScene(6, { defragOptions: never });
+test("compaction never maps a chunk that was stored two GC epochs ago", async () => {
+  const never = { compactAfterMs: Number.POSITIVE_INFINITY };
+  const scene = new AgedScene(6, { rewriteOptions: never });
   await scene.cluster.create();
   await scene.age(1);
   await scene.cluster.world.runUntil(() => scene.leader.control.state().gcEpoch > 3, 600_000);

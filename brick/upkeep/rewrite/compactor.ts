@@ -1,0 +1,365 @@
+import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
+import { Branches } from "../../cluster/branches.ts";
+import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { ClusterDebt } from "../../cluster/placement/debt.ts";
+import { emptiestOrder, localCopyPlacement } from "../../cluster/placement/placement.ts";
+import { writingCount } from "../../cluster/placement/redundancy.ts";
+import { growSlackMin, slackOf } from "../../cluster/placement/slack.ts";
+import { hiddenShareOf } from "../../cluster/space-pressure.ts";
+import { changesForm } from "../../cluster/volume-codes.ts";
+import { preservedWith } from "../../map/replica/grain-records.ts";
+import type { ReplacedRecord, Replica } from "../../map/replica/replica-state.ts";
+import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
+import type { TableEntry } from "../../map/table/cached-records.ts";
+import { debtOfRecord, mappedInRecord } from "../../map/table/grain-splice.ts";
+import type { TimeShare } from "../../platform/time-share.ts";
+import { type BrickNumber, grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
+import type { Store } from "../../store/store.ts";
+import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
+import {
+  areReleasable,
+  askSharing,
+  type CompactionPlan,
+  obeysReleases,
+  planCompaction,
+} from "./compaction-plan.ts";
+import { type CompactionNeed, CompactionWalk } from "./compaction-walk.ts";
+import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
+import { type RewriteOptions, rewriteOptionsDefault } from "./rewrite-options.ts";
+import { sourcesOf } from "./rewrite-plan.ts";
+import { readRecords } from "./rewrite-records.ts";
+
+/**
+ * Small overwrites scatter a grain over many chunks, and hide parts of large ones. The compactor
+ * packs such grains again, in the shards that this brick leads (docs/internals/compaction.md). The
+ * map is its only persistent state, so a new primary finds the remaining work.
+ */
+
+/** A batch shares its messages, disk reads and flushes. */
+const batchBytesMax = 1 * MiB;
+const batchGrainsMax = 32;
+const batchesMax = 4;
+/** One more batch is in flight for each such share by which the debt exceeds its budget. */
+const excessPerBatch = 1 / 50;
+/** On small bricks a page can hold much of the debt. Its rest is passed below this excess. */
+const excessMin = 0.9;
+/** Batches in flight are also capped at the bytes that the throttle admits in this time. */
+const inFlightSeconds = 0.5;
+/** Where all grains have the mean debt, a count that is slightly off must not exclude them all. */
+const meanMargin = 0.95;
+const debtShareMax = 1 / 2;
+/** How long the totals are cached, because the store reads them for every chunk. */
+const countLastsMs = 100;
+/** A gap of this length between hosts' commands is idle time, as is a shard that is not written. */
+const quietMsMin = 250;
+const unwrittenMsMin = 30_000;
+/** Bricks whose free shares differ by less than this take turns, since their reports lag. */
+const freeShareJitter = 1 / 16;
+
+interface CompactorDeps extends RewriterDeps {
+  readonly store: Store;
+  readonly walk: MapWalk;
+  readonly share: TimeShare;
+  /** Whether repair has chunks to copy now. It goes first, unless space is short. */
+  isRepairing(): boolean;
+  /** The epoch of this brick's last sweep. Rounds drop snapshots' records and restore owners. */
+  sweptEpoch(): number;
+  readonly options?: Partial<RewriteOptions>;
+}
+
+interface Totals extends CompactionNeed {
+  readonly state: ClusterState;
+  readonly cluster: ClusterDebt;
+  readonly debtBytes: number;
+  readonly hiddenBytes: number;
+  readonly excess: number;
+}
+
+/** `review`: debt is within its budget. `awaited`: it is not, and some brick is short of space. */
+type Mode = "review" | "pressed" | "awaited";
+
+interface Compaction extends RewriteTask {
+  readonly plan: CompactionPlan;
+  readonly lastOp: number;
+}
+
+export class Compactor {
+  readonly #deps: CompactorDeps;
+  readonly #rewriter: GrainRewriter;
+  readonly #branches = new Branches();
+  readonly #walkOf: WalkOf<CompactionWalk>;
+  #totals: Totals | null = null;
+  #totalsUntilMs = 0;
+
+  constructor(deps: CompactorDeps) {
+    this.#deps = deps;
+    this.#rewriter = new GrainRewriter(deps, "upkeep");
+    const { compactAfterMs } = { ...rewriteOptionsDefault, ...deps.options };
+    this.#walkOf = deps.walk.add("compaction", {
+      newWalk: ({ metadata }) =>
+        new CompactionWalk(this.#nowMs(), metadata.lastOp, compactAfterMs, () => this.totals),
+      goalOf: () => "",
+      mayRun: isLeadConfirmed,
+      visit: (page) => this.#visit(page),
+      urgency: () => (this.totals.isPressed ? 1 : deps.share.usualUrgency),
+    });
+    deps.map.onCommit.push((replica, { op }) =>
+      this.#walkOf(replica)?.ages.noteCommit(this.#nowMs(), op),
+    );
+    deps.map.onReplaced.push((replica, record) => this.#noteReplaced(replica, record));
+  }
+
+  get counters() {
+    return this.#rewriter.counters;
+  }
+
+  /** The debt of this primary's shards, over all copies, and what follows from it. */
+  get totals(): Totals {
+    const last = this.#totals;
+    const atMs = this.#nowMs();
+    if (last !== null && atMs < this.#totalsUntilMs) return last;
+    this.#totalsUntilMs = atMs + countLastsMs;
+    const { map, self, walk } = this.#deps;
+    const state = this.#deps.state();
+    const cluster =
+      last?.state.bricks === state.bricks ? last.cluster : new ClusterDebt(state, self);
+    const walks = map.led().map((replica) => this.#walkOf(replica)!);
+    const sum = (part: "bytes" | "hiddenBytes") =>
+      walks.reduce(
+        (bytes, { total, pass, isRunning }) =>
+          bytes + Math.max(0, total[part], isRunning ? pass.found[part] : 0),
+        0,
+      );
+    const debtBytes = sum("bytes");
+    const excess = cluster.excess(debtBytes);
+    const ready = Object.values(state.bricks).map(
+      ({ number, status }) => obeysReleases(state, number) || status,
+    );
+    const news = `${this.#deps.sweptEpoch()} ${cluster.isShort} ${this.#deps.isRepairing()} ${ready}`;
+    const need = {
+      isPressed: excess > 1 && debtBytes > 0,
+      isTight: slackOf(state) < growSlackMin,
+      news,
+    };
+    this.#totals = {
+      state,
+      cluster,
+      debtBytes,
+      hiddenBytes: sum("hiddenBytes"),
+      excess,
+      ...need,
+    };
+    if (need.isPressed && !last?.isPressed) walk.wake();
+    return this.#totals;
+  }
+
+  /** Whether every shard assigned to this primary has been scanned at least once. */
+  get isCounted(): boolean {
+    const { self, state, map } = this.#deps;
+    const counted = map.led().filter((replica) => this.#walkOf(replica)!.isCounted);
+    const shards = new Set(counted.map(({ shard }) => shard));
+    return state().shards.every(({ primary }, shard) => primary !== self || shards.has(shard));
+  }
+
+  close(): void {
+    this.#rewriter.close();
+  }
+
+  #nowMs(): number {
+    return this.#deps.platform.clock.nowMs();
+  }
+
+  #noteReplaced(replica: Replica, record: ReplacedRecord): void {
+    const { key, old, made, cause } = record;
+    const walk = this.#walkOf(replica);
+    if (walk === undefined || (cause !== "write" && cause !== "unmap")) return;
+    // A trim under a snapshot must not seem to free space.
+    const isKept = cause === "unmap" && preservedWith(replica, record) !== undefined;
+    const [before, after] = [debtOfRecord(old), debtOfRecord(isKept ? old : made)];
+    // A clone's first write to a part of a grain may hide data of its origin.
+    const isClone = (replica.effects.originsOf(key.branch)?.length ?? 0) > 0;
+    const covered = isClone ? (mappedInRecord(made) - mappedInRecord(old)) % sectorsPerGrain : 0;
+    const coveredBytes = Math.max(0, covered) * sectorBytes * replica.view!.members.length;
+    walk.pass.mayHaveDebt ||= isKept || isClone;
+    walk.noteChange(this.#nowMs(), key, {
+      bytes: after.bytes - before.bytes + coveredBytes,
+      hiddenBytes: after.hiddenBytes - before.hiddenBytes + coveredBytes,
+    });
+  }
+
+  async #visit(page: Page<CompactionWalk>): Promise<boolean> {
+    const { replica, walk, entries } = page;
+    const { isPressed, cluster, debtBytes } = this.totals;
+    const mode: Mode = !isPressed ? "review" : cluster.isShort ? "awaited" : "pressed";
+    if (isPressed) {
+      walk.notePressed(this.#nowMs());
+      // The shards take turns.
+      walk.rank = this.#nowMs();
+      this.#rewriter.dropUnread(replica, entries);
+    }
+    const meanShare =
+      mode === "awaited" ? hiddenShareOf(this.#deps.state()) : cluster.meanShare(debtBytes);
+    const shareMin = Math.min(debtShareMax, meanMargin * meanShare);
+    const isExact = mode !== "pressed" || walk.fruitlessCount > 0;
+    walk.pass.countedTo = entries.at(-1) ?? walk.pass.countedTo;
+    const planned = await this.#plan(page, this.#grainsIn(page, isExact ? 0 : shareMin));
+    const due = planned.filter((task) => this.#isDue(walk, task, mode, shareMin));
+    const { batchBytes, batchCount } = this.#pace(mode);
+    await runTasks(page, inBatches(due, batchBytes), batchCount, (batch) =>
+      this.#compact(walk, batch, mode),
+    );
+    // The page has been counted, and must not count twice. A later pass takes what is left of it.
+    walk.pass.hasFailed ||= !page.mayGoOn();
+    return true;
+  }
+
+  /**
+   * The page's grains that may have at least this debt for each byte of data. The others are
+   * counted at a glance. A grain is met at its present record, or else at its first past one.
+   */
+  #grainsIn({ replica, walk, entries }: Page<CompactionWalk>, shareMin: number): TableEntry[] {
+    const { table, shard, metadata } = replica;
+    const state = this.#deps.state();
+    // Only a plan can tell what clones have left unread of an origin.
+    const isOrigin = (branch: number) => !this.#branches.isWritten(state, branch);
+    return entries.filter((entry, at) => {
+      const { grain, bytes: record, value } = entry;
+      const branch = ownBranch(entry.branch);
+      if (isPastBranch(entry.branch)) {
+        const last = entries[at - 1] ?? walk.after;
+        if (last?.branch === entry.branch && last.grain === grain) return false;
+        const key = { branch, grain, generation: 0 };
+        const present = table.getRecord("base", shard, metadata.incarnation, key);
+        return present === undefined || (!isOrigin(branch) && debtOfRecord(present).bytes === 0);
+      }
+      // Skip records of cross-shard writes that are about to move to their own shard.
+      if (entry.branch !== branch) return false;
+      if (isOrigin(branch)) return true;
+      const debt = debtOfRecord(record);
+      if (debt.bytes === 0) return false;
+      const dataBytes = mappedInRecord(record) * sectorBytes * value.extents[0]!.holders.length;
+      if (debt.bytes >= shareMin * dataBytes) return true;
+      walk.noteFound(debt);
+      walk.pass.mayHaveDebt = walk.pass.isPutOff = true;
+      return false;
+    });
+  }
+
+  /** Counts the debt of these grains exactly, and returns the rewrites that would pay it. */
+  async #plan(
+    { replica, walk }: Page<CompactionWalk>,
+    entries: readonly TableEntry[],
+  ): Promise<Compaction[]> {
+    const state = this.#deps.state();
+    walk.pass.mayHaveDebt ||= entries.length > 0;
+    const grains = entries.flatMap((entry) => {
+      const at = this.#rewriter.grainAt(replica, ownBranch(entry.branch), entry.grain);
+      const records = readRecords(
+        at,
+        replica.mapped.has(pastBranch(at.branch)) ? undefined : [entry],
+      );
+      if (records.length === 0) return [];
+      const sources = sourcesOf(records.map(({ value }) => value.extents));
+      const grain = { at, records, sources, ...this.#rewriter.redundancyOf(records) };
+      const plan = planCompaction(state, grain, new Map());
+      return plan.debt.bytes > 0 ? { ...grain, plan } : [];
+    });
+    // If some sources prove to be shared, others may move in their place.
+    const asked = grains.flatMap(({ sources, plan }) =>
+      [...sources.values()].filter((it) => plan.sources.includes(it) || it.isRead.includes(0)),
+    );
+    const sharing = await askSharing(this.#deps.calls, state, asked);
+    walk.pass.hasFailed ||= sharing === null;
+    return grains.flatMap((grain) => {
+      const { at, records, copies, pins } = grain;
+      const isShared = grain.plan.sources.some((source) => sharing?.has(source));
+      const plan = isShared ? planCompaction(state, grain, sharing!) : grain.plan;
+      walk.noteFound(plan.debt);
+      if (sharing === null || (plan.freedBytes <= 0 && plan.scatteredSectors === 0)) return [];
+      const lastOp = Math.max(...records.map(({ value }) => value.op));
+      return { at, copies, pins, chunks: plan.chunks, plan, lastOp };
+    });
+  }
+
+  #isDue(walk: CompactionWalk, task: Compaction, mode: Mode, shareMin: number): boolean {
+    const { at, plan, copies, pins } = task;
+    const state = this.#deps.state();
+    const arePinsUp = pins.every((brick) => isReachable(brickOf(state, brick)));
+    if (copies > writingCount(state) || !arePinsUp) return false;
+    const isFreeing = plan.freedBytes > 0;
+    if (mode === "awaited") return isFreeing && plan.debt.bytes >= shareMin * plan.heldBytes;
+    // A brick that reboots must not get its chunks copied, and one that keeps them gains nothing.
+    if (this.#deps.isRepairing() || !areReleasable(state, plan.sources)) return false;
+    if (this.totals.cluster.isShort && !isFreeing) return false;
+    // The coder packs cold grains itself, and would have to code these again.
+    if (mode === "review" && changesForm(this.#branches.coldFormOf(state, at.branch))) return false;
+    const isDue =
+      mode === "review"
+        ? task.lastOp <= walk.ages.coldOpAt(this.#nowMs())
+        : plan.debt.bytes >= shareMin * (plan.heldBytes - plan.debt.bytes);
+    walk.pass.isPutOff ||= !isDue;
+    return isDue;
+  }
+
+  /** Throttled stores time out, and a batch that is half stored frees nothing. */
+  #pace(mode: Mode): { batchBytes: number; batchCount: number } {
+    const bytes = Math.max(
+      2 * grainBytes,
+      this.#deps.store.gauge.bytesPerSecond(true) * inFlightSeconds,
+    );
+    const wanted = mode === "review" ? 1 : Math.ceil((this.totals.excess - 1) / excessPerBatch);
+    const batchCount = Math.max(1, Math.min(batchesMax, wanted, Math.floor(bytes / batchBytesMax)));
+    return { batchBytes: Math.min(batchBytesMax, bytes), batchCount };
+  }
+
+  async #compact(walk: CompactionWalk, batch: readonly Compaction[], mode: Mode): Promise<void> {
+    const { share } = this.#deps;
+    const isIdle =
+      share.quietMs() >= quietMsMin || this.#nowMs() - walk.changedMs >= unwrittenMsMin;
+    if (mode === "review" ? !isIdle : this.totals.excess < excessMin) {
+      walk.pass.isPutOff = true;
+      return;
+    }
+    const order = mode === "awaited" ? undefined : this.#orderFor(batch[0]!, mode);
+    const rewrite = () => this.#rewriter.rewrite(batch, order);
+    const areDone = await (mode === "review" ? share.run(rewrite) : rewrite());
+    for (const [at, { plan }] of batch.entries()) {
+      if (areDone[at]) walk.notePaid(plan.debt);
+      else walk.pass.hasFailed = true;
+    }
+    this.#totalsUntilMs = 0;
+  }
+
+  /** All chunks of a batch go to the same bricks, where they lie side by side. */
+  #orderFor({ at, copies, plan }: Compaction, mode: Mode): BrickNumber[] | undefined {
+    const state = this.#deps.state();
+    const [source] = plan.sources;
+    if (source === undefined) return undefined;
+    if (mode === "review") {
+      const gateway = state.attachments[this.#branches.writerOf(state, at.branch) ?? ""]?.brick;
+      return localCopyPlacement(state, copies, gateway ?? 0).orderNear(source.key);
+    }
+    const { cluster } = this.totals;
+    const { prng } = this.#deps.platform;
+    return emptiestOrder(
+      state,
+      copies,
+      source,
+      (brick) => cluster.freeShareOf(brick) + freeShareJitter * prng.unit(),
+    );
+  }
+}
+
+function inBatches(tasks: readonly Compaction[], bytesMax: number): Compaction[][] {
+  const batches: Compaction[][] = [];
+  let bytes = bytesMax;
+  for (const task of tasks) {
+    if (bytes >= bytesMax || batches.at(-1)!.length >= batchGrainsMax) {
+      batches.push([]);
+      bytes = 0;
+    }
+    batches.at(-1)!.push(task);
+    for (const { sectorCount } of task.chunks) bytes += sectorCount * sectorBytes;
+  }
+  return batches;
+}
