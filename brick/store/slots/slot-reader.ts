@@ -11,7 +11,7 @@ import type { ChunkEntry } from "../index/store-keys.ts";
 
 /** A slot has no header. Its hash is the key of its chunk, so the index tells if it is intact. */
 
-export interface HashedSlot extends Slot {
+interface HashedSlot extends Slot {
   readonly key: Buffer;
   readonly bytes: Buffer;
 }
