@@ -12,7 +12,7 @@ export type Owner = number;
 
 /** In the index, the chunk is shared. In the map, the reference is never released. */
 export const noOwner: Owner = 0;
-export const ownerBytes = 8;
+const ownerBytes = 8;
 
 /** A chunk's key, with the owner on whose behalf it is claimed, marked or released. */
 export interface OwnedKey {
