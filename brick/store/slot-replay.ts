@@ -51,6 +51,17 @@ export class SlotReplay {
     segments.slots.freeCollected();
   }
 
+  /** Marks the chunks of lost files as damaged, so that no put is answered as a duplicate. */
+  async noteLost(lost: ReadonlySet<number>, onDamaged: (key: Buffer) => void): Promise<void> {
+    if (lost.size === 0) return;
+    const { index } = this.#deps;
+    this.#platform.log(`store: files of slots are missing: ${lost.size}`, "error");
+    for await (const { key, entry } of index.search(({ segment }) => lost.has(segment))) {
+      index.set(keyName(key), { ...entry, damaged: true }, entry);
+      onDamaged(key);
+    }
+  }
+
   /** Takes every intact record of the replay, in order. */
   note({ type, boot, position }: RecordHeader, body: Buffer): void {
     this.#lastPositions.set(boot, position);
@@ -92,14 +103,13 @@ export class SlotReplay {
     return ranges;
   }
 
-  /** The first intact copy of a chunk wins. */
+  /** A slot that was just hashed wins over the known copy, which it may have been meant to heal. */
   #indexIntact({ key, location }: SlotChunk): void {
     const { segments, index } = this.#deps;
     const known = index.find(key);
-    if (known !== null && !known.damaged) return;
-    if (!segments.slots.isFree(location))
+    if (segments.slots.isFree(location)) index.set(keyName(key), entryAt(location), known);
+    else if (known === null || known.damaged)
       throw new StoreOpenError({ code: "index_damaged", what: "a slot holds another chunk" });
-    index.set(keyName(key), entryAt(location), known);
   }
 
   /** The page cache may hold unsynced slots of a killed process. What is hashed must be durable. */

@@ -183,23 +183,29 @@ export async function findSegments(
   }
 }
 
-/** Call once the index is accepted. The file names say which segments hold slots. */
+/**
+ * Call once the index is accepted. The file names say which segments hold slots. Returns the
+ * segments whose files of slots were lost.
+ */
 export async function findSlots(
   disk: Disk,
   files: SegmentFiles,
   segments: SegmentTable,
-): Promise<void> {
+): Promise<Set<number>> {
+  const lost = new Set<number>();
   // A killed process may have renamed a file without syncing the folder.
   if (segments.byNumber.size > 0) await disk.syncFolder(logFolder);
   for (const segment of segments.byNumber.values()) {
     const { number, state } = segment;
     if (state === "slots" && !files.hasSlots(number)) {
-      // The file is lost. Its chunks will be found damaged, and its free slots must be writable.
+      lost.add(number);
+      // Its free slots must be writable.
       await files.with(number, (file) => file.sync(), { create: true });
       await files.setKind(number, true);
     }
     if (files.hasSlots(number)) segments.slots.add(segment);
   }
+  return lost;
 }
 
 /**

@@ -132,7 +132,7 @@ export class Store {
     await platform.disk.syncFolder("");
     await findSegments(files, table, rows);
     await refuseLostIndex(platform, { superblock, files, segments: table, hasRows: rows.size > 0 });
-    await findSlots(platform.disk, files, table);
+    const lostSegments = await findSlots(platform.disk, files, table);
     const totals = { count: checkpoint.chunkCount, bytes: checkpoint.chunkBytes };
     const index = new ChunkIndex(kv, table, totals, options.memory);
     for (const participant of options.participants) participant.begin?.(kv);
@@ -144,6 +144,7 @@ export class Store {
     const slotReplay = new SlotReplay(platform, { segments: table, files, index });
     const isIndexOld = checkpoint.slotGeneration < superblock.slotGeneration;
     if (isIndexOld) await slotReplay.correctOldIndex();
+    await slotReplay.noteLost(lostSegments, onDamaged);
     const sinks = replaySinks(index, slotReplay, options.participants, onDamaged);
     const replayed = await replayFrom(platform, identity, table, checkpoint, sinks);
     if (indexDisk !== platform.disk && replayed.end.position === checkpoint.position)

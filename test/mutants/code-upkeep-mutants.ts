@@ -47,8 +47,8 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     {
       name: "coding: no garbage collection follows",
       file: "brick/map/replica/apply-entry.ts",
-      text: "if (old) replica.effects.replaced(",
-      instead: "if (false) replica.effects.replaced(",
+      text: "{ key, old, made: record, cause",
+      instead: "{ key, old: undefined, made: record, cause",
       scenario: atRest,
     },
     {

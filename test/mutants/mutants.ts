@@ -34,6 +34,7 @@ import { projectMutants } from "./project-mutants.ts";
 import { protectionMutants } from "./protection-mutants.ts";
 import { raftMutants } from "./raft-mutants.ts";
 import { regressionMutants } from "./regression-mutants.ts";
+import { releaseMutants } from "./release-mutants.ts";
 import { repositoryUseMutants } from "./repository-use-mutants.ts";
 import { restoreMutants } from "./restore-mutants.ts";
 import { routeMutants } from "./route-mutants.ts";
@@ -102,6 +103,7 @@ export const mutants: readonly Mutant[] = [
   ...backupMutants,
   ...hostileStoreMutants,
   ...storeMutants,
+  ...releaseMutants,
   ...slotMutants,
   ...compactionMutants,
   ...spaceMutants,

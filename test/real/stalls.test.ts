@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { test } from "node:test";
+import { Prng } from "../../brick/platform/prng.ts";
 import { parseAddress } from "../../brick/rpc/address.ts";
 import { KiB, MiB, sectorBytes } from "../../brick/sizes.ts";
 import { write10 } from "../../iscsi/testing/initiator.ts";
@@ -37,8 +37,9 @@ async function fill(cluster: RealCluster, sizeBytes: number): Promise<void> {
     target: targetOf("disk0"),
   });
   for (let offsetBytes = 0; offsetBytes < sizeBytes; ) {
+    const write = new Prng(1 + offsetBytes / MiB).fill(Buffer.alloc(MiB));
     const cdb = Buffer.concat([write10(offsetBytes / sectorBytes, MiB / sectorBytes)], 16);
-    const { status, sense } = await host.command(cdb, { write: randomBytes(MiB) });
+    const { status, sense } = await host.command(cdb, { write });
     if (status === 0) offsetBytes += MiB;
     else assert.match(sense, /^6\//, `no unit attention at ${offsetBytes}: ${status} ${sense}`);
   }
@@ -78,7 +79,8 @@ test("a report names a brick that throttles writes, and so does its debug log", 
   t.after(() => cluster.dispose());
   await cluster.start();
   // Less space is left than the host has in flight, so a write waits for rounds of GC.
-  await fill(cluster, 228 * MiB);
+  // Data that is written twice is shared, so overwriting it releases nothing.
+  for (let pass = 0; pass < 2; pass += 1) await fill(cluster, 228 * MiB);
   const overwrites = {
     areaBytes: 228 * MiB,
     depth: 24,

@@ -124,7 +124,7 @@ function putWhole(
   table.putRecord(kind, shard, incarnation, key, withOp(record, op));
   replica.changedGrains.note(key, op);
   noteMapped(replica, key.branch, mappedInRecord(record) - mappedInRecord(old));
-  if (old) replica.effects.replaced(replica, { key, old, made: record, cause: "move" });
+  replica.effects.replaced(replica, { key, old, made: record, cause: "move" });
 }
 
 function applyWrite(

@@ -387,3 +387,9 @@ test("decoding random bytes never throws, and accepts only what encodes to the s
     }),
   );
 });
+
+test("a rehint leaves the extents of other owners alone", () => {
+  const extents = [extent({ owner: 7 }), extent({ firstSector: 9, owner: 8 })];
+  const hinted = rehint({ op: 1, generation: 1, extents }, 2, { ...extents[1]!, holders: [5, 6] });
+  assert.deepEqual(hinted.extents, [extents[0], { ...extents[1], holders: [5, 6] }]);
+});

@@ -216,6 +216,17 @@ test("a damaged slot is found by a replay or the scrub, is not moved, and is hea
   assert.deepEqual((await scene.store.upkeep.scrubStep(2 ** 30)).damagedRanges, []);
 });
 
+test("a healed chunk stays healed after a crash", async () => {
+  const scene = await Scene.open();
+  await scene.put([1]);
+  await scene.free();
+  placeOf(scene.platform, 1).bytes[9]! ^= 1;
+  await scene.store.upkeep.scrubStep(2 ** 30);
+  await scene.put([1]);
+  await scene.restart();
+  assert.deepEqual(await scene.stored(), [1]);
+});
+
 test("a lost file of slots costs only its chunks", async () => {
   const scene = await Scene.open();
   await scene.put([1]);
@@ -223,8 +234,7 @@ test("a lost file of slots costs only its chunks", async () => {
   const image = scene.image();
   image.names.delete(placeOf(image, 1).path);
   const again = await Scene.open(image);
-  assert.deepEqual((await again.store.upkeep.scrubStep(2 ** 30)).damagedKeys, [keyOf(1)]);
-  await again.free(1);
+  assert.deepEqual(again.store.damagedAtOpen, [keyOf(1)]);
   await again.put([1]);
   assert.deepEqual(await again.stored(), [1]);
 });

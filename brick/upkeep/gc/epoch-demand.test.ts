@@ -147,3 +147,18 @@ test("the GC sweep for a deleted volume does not wait for GC epochs requested la
   assert.deepEqual(demand.update(reached), { wantedEpoch: 13, urgent: false });
   assert.equal(demand.isSweepDue(12, false), true);
 });
+
+test("a brick whose releases free all it knows of asks for a round once a day", () => {
+  const demand = settled();
+  const atHour = (hours: number) => demand.update({ ...later, nowMs: hours * 3_600_000 });
+  demand.noteChanges();
+  assert.deepEqual([atHour(23), atHour(24)], [undefined, { wantedEpoch: 11, urgent: false }]);
+  assert.equal(settled().update({ ...later, nowMs: 48 * 3_600_000 }), undefined, "at rest");
+});
+
+test("a brick that ignores releases asks for rounds, urgently if garbage piles up", () => {
+  const demand = settled();
+  const withGarbage = (releasedBytes: number) =>
+    demand.update({ ...later, ignoresReleases: true, releasedBytes });
+  assert.deepEqual([withGarbage(0)?.urgent, withGarbage(2000)?.urgent], [false, true]);
+});

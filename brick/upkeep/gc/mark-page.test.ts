@@ -264,3 +264,11 @@ test("a fragment is never surplus, and only a full holder that lacks it is repla
   assert.deepEqual(marked(false).corrections(full), [moved]);
   assert.deepEqual(shown(marked(false).shortfalls(full)), []);
 });
+
+test("the holders of one owner are not given to another without a claim", () => {
+  const page = new MarkPage();
+  page.add({ ...owned(7), holders: [1, 2] }, 2);
+  page.add({ key: key(7), owner: 8, holders: [2, 3] }, 2);
+  allHave(page, stateOf(3));
+  assert.deepEqual(page.corrections(stateOf(3)), []);
+});

@@ -13,13 +13,26 @@ const key = Buffer.alloc(32, 7);
 function stateOf(...reachable: readonly number[]): ClusterState {
   const brick = (number: number) => {
     const isReachable = reachable.includes(number);
-    return { number, status: isReachable ? "up" : "down", reachable: isReachable };
+    return {
+      number,
+      status: isReachable ? "up" : "down",
+      absences: Number(!isReachable),
+      reachable: isReachable,
+    };
   };
   return { gcEpoch: 3, bricks: { 1: brick(1), 2: brick(2) } } as unknown as ClusterState;
 }
 
 /** Brick 9 asks bricks 1 and 2 to protect a chunk from GC. Both answer after `answerMs`. */
-function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
+function begin({
+  seed,
+  answerMs,
+  knownState = stateOf(1, 2),
+}: {
+  seed: number;
+  answerMs: number;
+  knownState?: ClusterState;
+}) {
   const world = new SimWorld(seed);
   const plain = world.platform(9);
   const scene = {
@@ -44,9 +57,13 @@ function begin({ seed, answerMs }: { seed: number; answerMs: number }) {
   platform.network.setPeers(new Map([1, 2].map((brick) => [brick, `sim:${brick}`])));
   const state = () => stateOf(...scene.reachable);
   const context = { platform, calls, state, options: { chunkTimeoutMs: 500 } };
-  guardChunk(context as unknown as ChunkContext, { key, owner: 7, holders: [1, 2] }, (guarded) => {
-    scene.holders = guarded.holders;
-  });
+  guardChunk(
+    context as unknown as ChunkContext,
+    { key, owner: 7, holders: [1, 2], knownState },
+    (guarded) => {
+      scene.holders = guarded.holders;
+    },
+  );
   return scene;
 }
 
@@ -68,4 +85,16 @@ test("a brick that comes back while its chunk is being protected is contacted to
   scene.reachable = [1, 2];
   await scene.world.runFor(1000);
   assert.deepEqual(scene.holders, [1, 2]);
+});
+
+test("a copy lists a brick that is down only if the source's primary knew of that", async () => {
+  for (const [knownState, holders] of [
+    [stateOf(1, 2), [1]],
+    [stateOf(1), [1, 2]],
+  ] as const) {
+    const scene = begin({ seed: 3, answerMs: 0, knownState });
+    scene.reachable = [1];
+    await scene.world.runFor(1000);
+    assert.deepEqual(scene.holders, holders);
+  }
 });

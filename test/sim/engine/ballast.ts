@@ -16,6 +16,8 @@ const retryMs = 100;
 /** Longer than any fault of the simulator lasts. */
 const giveUpMs = 600_000;
 const versionsPerSeries = 2 ** 24;
+/** Versions from this one on are patterns: their bytes are the same in every block and volume. */
+const firstPattern = 2 ** 32 - 256;
 const noise = new Prng(1).fill(Buffer.alloc(256 * KiB));
 
 export interface BlockRun {
@@ -95,10 +97,39 @@ export class Ballast {
     while (blocksOf(run).some((block) => this.#busy.has(block))) await pause({ cluster }, retryMs);
   }
 
-  write(run: BlockRun): Promise<Outcome> {
-    const version = this.#versionNext++;
+  /** Writes new data, or the `pattern` of this number, from 0 to 255. */
+  write(run: BlockRun, pattern?: number): Promise<Outcome> {
+    const version = pattern === undefined ? this.#versionNext++ : firstPattern + pattern;
     const data = [Buffer.concat(blocksOf(run).map((block) => bytesOf(block, version)))];
     return this.#change(run, version, (volume) => volume.write(run.first * blockBytes, data));
+  }
+
+  /** Whether the run holds only patterns and zeros, so that `copy` can take it. */
+  hasPatterns(run: BlockRun): boolean {
+    return blocksOf(run)
+      .flatMap((block) => this.#possible(block))
+      .every((version) => version === 0 || version >= firstPattern);
+  }
+
+  /** Copies patterns within the volume. The ranges may overlap. */
+  async copy(from: number, to: BlockRun): Promise<Outcome> {
+    const sources = blocksOf({ ...to, first: from }).map((block) => this.#possible(block));
+    const outcome = await this.#send(this.name, (volume) => {
+      const source = {
+        uuid: this.#cluster.state.volumes[this.name]!.uuid,
+        offsetBytes: from * blockBytes,
+      };
+      return volume.copyFrom(source, to.first * blockBytes, to.count * blockBytes);
+    });
+    for (const [at, block] of blocksOf(to).entries()) {
+      if (outcome === "good") this.#versions[block] = sources[at]!.shift()!;
+      this.#unsure.set(block, [...new Set([...(this.#unsure.get(block) ?? []), ...sources[at]!])]);
+    }
+    return outcome;
+  }
+
+  #possible(block: number): number[] {
+    return [this.#versions[block]!, ...(this.#unsure.get(block) ?? [])];
   }
 
   compareAndWrite(block: number): Promise<Outcome> {
@@ -183,6 +214,7 @@ function blocksOf({ first, count }: BlockRun): number[] {
 
 function bytesOf(block: number, version: number, into = Buffer.allocUnsafe(blockBytes)): Buffer {
   if (version === 0) return into.fill(0);
+  if (version >= firstPattern) return into.fill(`pattern ${version - firstPattern} `);
   const stamp = Buffer.alloc(8);
   stamp.writeUInt32BE(version, stamp.writeUInt32BE(block));
   into.fill(stamp);

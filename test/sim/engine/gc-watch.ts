@@ -1,13 +1,10 @@
-import { isReleasable } from "../../../brick/chunk/owner.ts";
-import { mayGetReleases } from "../../../brick/cluster/epochs.ts";
-import { leadingRole } from "../../../brick/map/replica/requests.ts";
-import { isLeadConfirmed } from "../../../brick/map/replica/upkeep-changes.ts";
 import { hasChunk } from "../../../brick/map/table/grain.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import type { Command } from "../../../control/state/commands.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import { PaletteClient } from "./palette.ts";
+import { leadsNow, ReleaseWatch } from "./release-watch.ts";
 
 const cellCount = 24;
 const operationPauseMsMax = 60;
@@ -20,6 +17,7 @@ const leakLimitMs = 600_000;
 
 export interface GcReport {
   readonly epoch: number;
+  readonly releasedChunks: number;
   readonly sweptChunks: number;
   readonly cleanerCopiedBytes: number;
   readonly recycledSegments: number;
@@ -37,6 +35,7 @@ export class GcWatch {
   readonly #violated: (what: string) => void;
   /** Whether an injected fault has destroyed data on the brick's disk. */
   readonly #isHarmed: (brick: number) => boolean;
+  readonly #releases: ReleaseWatch;
   readonly #palette: PaletteClient;
   /** The last seen chunk store counters of each brick, kept per start because they reset. */
   readonly #counters = new Map<string, BrickNode["store"]["counters"]>();
@@ -53,6 +52,7 @@ export class GcWatch {
     this.#cluster = cluster;
     this.#prng = prng;
     this.#violated = violated;
+    this.#releases = new ReleaseWatch(cluster, violated, isHarmed);
     this.#palette = new PaletteClient(prng.fork(), cellCount);
   }
 
@@ -88,6 +88,7 @@ export class GcWatch {
       all.reduce((total, counters) => total + counters[name], 0);
     return {
       epoch: this.#cluster.anyNode()?.control.state().gcEpoch ?? 0,
+      releasedChunks: this.#releases.counts.released,
       sweptChunks: sum("sweptChunks"),
       cleanerCopiedBytes: sum("cleanerCopiedBytes"),
       recycledSegments: sum("recycledSegments"),
@@ -115,6 +116,7 @@ export class GcWatch {
     this.#cluster.world.after(checkEveryMs, () => {
       if (!this.#working) return;
       this.#count();
+      this.#releases.checkOwners();
       const found = this.#checkHolders();
       if (found !== null) this.#violated(found);
       this.#checkLater();
@@ -134,21 +136,13 @@ export class GcWatch {
     for (const node of nodes.values()) {
       const state = node.control.state();
       for (const replica of node.map.replicas()) {
-        // The successor of a primary without a lease may have released its chunks.
-        if (!isLeadConfirmed(replica) || leadingRole(replica) === null) continue;
+        if (!leadsNow(replica)) continue;
         const { shard, metadata } = replica;
         const { entries } = node.map.table.scan("base", shard, metadata.incarnation, null, 100_000);
         for (const { branch, grain, value } of entries) {
           for (const extent of value.extents) {
             // code-watch.ts checks fragments.
             if (!hasChunk(extent) || extent.dataFragments !== undefined) continue;
-            for (const brick of extent.holders.filter((at) => mayGetReleases(state, at))) {
-              const store = nodes.get(brick)?.store;
-              const owner = store?.protection.obeysReleases && store.chunks.ownerOf(extent.key);
-              if (!owner || !isReleasable(owner) || owner === extent.owner || this.#isHarmed(brick))
-                continue;
-              return `branch ${branch} grain ${grain}: brick ${brick} knows of another owner only`;
-            }
             const needed = Math.min(copies, extent.holders.length);
             // Count each stopped brick as having a copy, since its store cannot be checked.
             let held = this.#cluster.bricks.length - nodes.size;

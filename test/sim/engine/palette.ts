@@ -3,7 +3,7 @@ import { grainBytes, KiB } from "../../../brick/sizes.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
 
 /** The number of distinct data patterns. They repeat, so new writes reuse garbage chunks. */
-const contentsCount = 48;
+const contentsCounts = [3, 9, 48, 48];
 const pieceBytes = [4 * KiB, grainBytes] as const;
 /** The first grain that this client uses, past those of the other clients. */
 const firstGrain = 512;
@@ -39,7 +39,7 @@ export class PaletteClient {
       possible: new Set([0]),
       busy: false,
     }));
-    this.#contents = Array.from({ length: contentsCount }, (_, at) => {
+    this.#contents = Array.from({ length: prng.pick(contentsCounts) }, (_, at) => {
       const bytes = Buffer.alloc(grainBytes);
       return at === 0 ? bytes : prng.fill(bytes);
     });
@@ -79,7 +79,7 @@ export class PaletteClient {
   }
 
   async #write(volume: Volume, cell: Cell): Promise<string | null> {
-    const content = this.#prng.between(0, contentsCount - 1);
+    const content = this.#prng.between(0, this.#contents.length - 1);
     const { offsetBytes, lengthBytes } = cell;
     cell.possible = new Set([...cell.possible, content]);
     const data = this.#contents[content]!.subarray(0, lengthBytes);

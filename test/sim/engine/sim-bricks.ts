@@ -113,6 +113,7 @@ export class SimBricks {
   readonly secretFiles: SecretFiles;
   /** Running bricks that have completed their start. */
   readonly nodes = new Map<BrickNumber, BrickNode>();
+  readonly onStarted: ((node: BrickNode) => void)[] = [];
   /** Running bricks, including those that are still starting. */
   readonly starting = new Set<BrickNumber>();
   /** Chunk bytes that repair copied during earlier boots of the bricks. */
@@ -469,6 +470,7 @@ export class SimBricks {
         if (this.starting.has(brick) && this.world.machine(brick).bootCount === boot) {
           node.usersOf = () => [];
           this.nodes.set(brick, node);
+          for (const callback of this.onStarted) callback(node);
         }
       },
       (error) => {

@@ -8,8 +8,9 @@ const pauseMsMax = 1000;
 const hotBlocks = (512 * KiB) / blockBytes;
 const hotShare = 0.9;
 const unmapShare = 0.03;
+const copyShare = 0.25;
 /** Writes that travel in map entries, that cover one grain, and that span several. */
-const blockCounts = [1, 2, 2, 16, 16, 24];
+const blockCounts = [1, 2, 2, 16, 16, 24, 32];
 
 /** A host that keeps overwriting one volume, with one command at a time. */
 export class Host {
@@ -18,6 +19,8 @@ export class Host {
   writtenMs = 0;
   readonly #scene: Pick<Scene, "cluster">;
   readonly #prng: Prng;
+  /** The number of distinct blocks that it writes, or 0 if all differ. */
+  readonly #patternCount: number;
   readonly #onFault: (outcome: Outcome) => void;
   #isWriting = false;
   #ended = Promise.resolve();
@@ -26,11 +29,13 @@ export class Host {
     scene: Pick<Scene, "cluster">,
     disk: Ballast,
     prng: Prng,
+    patternCount: number,
     onFault: (outcome: Outcome) => void,
   ) {
     this.#scene = scene;
     this.disk = disk;
     this.#prng = prng;
+    this.#patternCount = patternCount;
     this.#onFault = onFault;
   }
 
@@ -48,11 +53,21 @@ export class Host {
   async #keepWriting(): Promise<void> {
     while (this.#isWriting) {
       const isUnmap = this.#prng.chance(unmapShare);
-      const outcome = await this.disk[isUnmap ? "unmap" : "write"](this.#drawRun());
+      const outcome = await (isUnmap
+        ? this.disk.unmap(this.#drawRun())
+        : this.#write(this.#drawRun()));
       if (outcome !== "good") this.#onFault(outcome);
       else if (!isUnmap) this.writtenMs = this.#scene.cluster.world.clock.nowMs;
       await pause(this.#scene, this.#prng.unit() * pauseMsMax);
     }
+  }
+
+  #write(run: BlockRun): Promise<Outcome> {
+    if (this.#patternCount === 0) return this.disk.write(run);
+    const source = { ...run, first: this.#prng.between(0, hotBlocks - run.count) };
+    if (this.#prng.chance(copyShare) && this.disk.hasPatterns(source))
+      return this.disk.copy(source.first, run);
+    return this.disk.write(run, this.#prng.between(1, this.#patternCount));
   }
 
   #drawRun(): BlockRun {

@@ -36,6 +36,8 @@ interface KnownSnapshot {
  */
 export class Operator {
   readonly hosts = new Set<Host>();
+  /** With odd seeds, hosts overwrite their data with only this many distinct blocks. */
+  readonly patternCount: number;
   snapshots: KnownSnapshot[] = [];
   readonly #sites: TwoSites;
   readonly #site: SimSite;
@@ -46,12 +48,14 @@ export class Operator {
 
   constructor(
     sites: TwoSites,
+    seed: number,
     say: (line: string) => void,
     onFault: (volume: string, outcome: Outcome) => void,
   ) {
     this.#sites = sites;
     this.#site = sites.bern;
     this.#prng = sites.prng.fork();
+    this.patternCount = seed % 2 === 1 ? this.#prng.between(2, 8) : 0;
     this.#say = say;
     this.#onFault = onFault;
   }
@@ -197,7 +201,7 @@ export class Operator {
 
   #addHost(disk: Ballast): void {
     const onFault = (outcome: Outcome) => this.#onFault(disk.name, outcome);
-    const host = new Host(this.#site, disk, this.#prng.fork(), onFault);
+    const host = new Host(this.#site, disk, this.#prng.fork(), this.patternCount, onFault);
     this.hosts.add(host);
     host.start();
   }

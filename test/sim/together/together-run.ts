@@ -7,6 +7,7 @@ import { misplacedFragment } from "../engine/code-watch.ts";
 import { missingOnPin, replicasThatDiffer, shortOfCopies } from "../engine/copies.ts";
 import { drawCrashDials, drawMoreDials, quickened } from "../engine/fault-dials.ts";
 import { FaultInjector } from "../engine/fault-plan.ts";
+import { ReleaseWatch } from "../engine/release-watch.ts";
 import { TwoSites } from "../mirrors/testing/two-sites.ts";
 import { brickSizes, neededShare, usableBytes } from "./needed-space.ts";
 import { type Feature, features, mirror, Operator, project } from "./operator.ts";
@@ -48,34 +49,39 @@ export async function runTogether(
     bricks: prng.between(4, 6),
     shardCount: 4,
     ...brickSizes,
-    rewriteOptions: { coldAfterMs: prng.pick([10_000, 20_000]) },
+    rewriteOptions: {
+      coldAfterMs: prng.pick([10_000, 20_000]),
+      compactAfterMs: prng.pick([3000, 600_000]),
+    },
     oslo: { bricks: 2, shardCount: 2, capacityBytes: GiB },
   });
-  const run = new TogetherRun(sites, onLog);
+  const run = new TogetherRun(sites, seed, onLog);
   const violation = await run.go().then(
     () => null,
     (error: Error) => (error instanceof assert.AssertionError ? error.message : error.stack!),
   );
   const { world } = sites.bern.cluster;
   const seconds = Math.round(world.clock.nowMs / 1000);
-  const counts = { ...run.counts, reboots: world.crashes.length, seconds };
+  const counts = { ...run.counts, ...run.releases.counts, reboots: world.crashes.length, seconds };
   return { hash: world.traceHash, violation, counts };
 }
 
 class TogetherRun {
   readonly counts: Record<string, number> = {};
+  readonly releases: ReleaseWatch;
   readonly #sites: TwoSites;
   readonly #operator: Operator;
   readonly #say: (line: string) => void;
   #mayRefuseUntilMs = 0;
 
-  constructor(sites: TwoSites, onLog: ((line: string) => void) | null) {
+  constructor(sites: TwoSites, seed: number, onLog: ((line: string) => void) | null) {
     this.#sites = sites;
     this.#say = (line) => onLog?.(`[${sites.clock.nowMs.toFixed(1)}] ${line}`);
     for (const { name, cluster } of [sites.bern, sites.oslo]) {
       cluster.world.onLog = (brick, line) => this.#say(`${name} ${brick}: ${line}`);
     }
-    this.#operator = new Operator(sites, this.#say, (...fault) => this.#judge(...fault));
+    this.releases = new ReleaseWatch(sites.bern.cluster, assert.fail);
+    this.#operator = new Operator(sites, seed, this.#say, (...fault) => this.#judge(...fault));
   }
 
   async go(): Promise<void> {
@@ -99,6 +105,9 @@ class TogetherRun {
     await untilIdle([cluster, oslo.cluster]);
 
     this.#say("both sites are idle");
+    this.releases.checkOwners();
+    this.counts.patterns = operator.patternCount;
+    this.counts.compacted = cluster.sum(({ compactor }) => compactor.counters.grains);
     for (const check of [shortOfCopies, missingOnPin, misplacedFragment, replicasThatDiffer]) {
       assertNone(check(cluster));
     }
@@ -110,7 +119,7 @@ class TogetherRun {
     const { cluster } = bern;
     const drawn = {
       ...drawCrashDials(prng, cluster.bricks.length),
-      ...drawMoreDials(prng, new Set(["disk"])),
+      ...drawMoreDials(prng, new Set(["disk", "network", "clock"])),
       restartMsMax: prng.pick([500, 5000]),
       partitionMsMax: prng.pick([500, 5000]),
     };
@@ -124,6 +133,7 @@ class TogetherRun {
       const feature = wanted.splice(prng.between(0, wanted.length - 1), 1)[0]!;
       if (await this.#operator.use(feature)) this.#count(feature);
       await cluster.run((2 * requestsMs * prng.unit()) / requestCount);
+      this.releases.checkOwners();
     }
     faults.end();
     await cluster.until(() => cluster.bricks.every((brick) => cluster.nodes.has(brick)));

@@ -173,7 +173,10 @@ test("writes name the brick that throttles them, and then the lack of space", as
   const prng = new Prng(1);
   let places = 20;
   const write = async (place: number) => {
-    const done = await volume.write((place % places) * MiB, [prng.fill(Buffer.alloc(MiB))]);
+    // Data that is written twice is shared, so only a round of GC frees it.
+    const data = prng.fill(Buffer.alloc(MiB));
+    await volume.write((place % places) * MiB, [data]);
+    const done = await volume.write((place % places) * MiB, [data]);
     if (done.ok) await write(place + 10);
   };
   for (let place = 0; place < 10; place += 1) void write(place);
