@@ -16,11 +16,11 @@ export const compactionMutants: readonly Mutant[] = [
       scenario: budget,
     },
     {
-      name: "compaction: all debt is paid at once",
+      name: "compaction: debt within the budget counts as pressing",
       file: compactor,
       text: "excess > 1 && debtBytes > 0",
       instead: "debtBytes > 0",
-      scenario: budget,
+      scenario: "within the budget, grains are compacted only once they are cold",
     },
     {
       name: "compaction: warm grains are taken in idle time",

@@ -19,8 +19,8 @@ async function startFilled(grains = grainCount, compactAfterMs = 4000) {
   const options = { capacityBytes: 96 * MiB, shardCount: 1, timing: { gcEveryMs: 1000 } };
   const { cluster, host } = await startSmall({ ...options, rewriteOptions: { compactAfterMs } });
   await host.append(grains * blocksPerGrain);
-  const overwrite = async (count: number) => {
-    for (let grain = 0; grain < grains; grain += 1) {
+  const overwrite = async (count: number, firstGrain = 0) => {
+    for (let grain = firstGrain; grain < grains; grain += 1) {
       assert.equal(
         await host.complete(host.write({ first: grain * blocksPerGrain, count })),
         "good",
@@ -53,10 +53,10 @@ test("debt is paid down to its budget at once, without a round of marks, and the
 test("within the budget, grains are compacted only once they are cold", async () => {
   const { cluster, overwrite } = await startFilled();
   for (let round = 0; round < 6; round += 1) {
-    await overwrite(1);
-    await cluster.run(2000);
+    await overwrite(1, round === 0 ? 0 : 1);
+    await cluster.run(3000);
   }
-  assert.equal(compacted(cluster), 0);
+  assert.equal(compacted(cluster), 1, "only the first grain was left alone");
   await cluster.until(() => debtOf(cluster) === 0, 4000);
   assert.equal(compacted(cluster), grainCount);
 });
@@ -97,11 +97,13 @@ test("chunks that a copy shares are no debt until its source is gone", async () 
 });
 
 test("backups and mirrors find no change in compacted grains", async () => {
-  const { cluster, overwrite } = await startFilled();
+  const { cluster, host, overwrite } = await startFilled();
   await overwrite(1);
   await cluster.snapshot("a");
   assert.equal(compacted(cluster), 0);
   await cluster.until(() => compacted(cluster) === grainCount);
+  // The records of a run without any write would not be compared at all.
+  await host.append(blocksPerGrain);
   await cluster.snapshot("b");
   await cluster.run(100);
   const [older, snapshot] = cluster.state.snapshots.map(({ id }) => id);

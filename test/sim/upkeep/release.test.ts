@@ -216,10 +216,12 @@ test("a brick learns how much it missed while it was down", async () => {
   await disk.write(0, MiB);
   const away = cluster.otherThan(1, cluster.shard().primary);
   const { chunkBytes } = cluster.node(away).store.space();
-  await cluster.takeDown(away);
+  cluster.isolate(away);
+  await cluster.until(() => cluster.isDown(away));
   await disk.write(0, MiB, { retry: true });
   const garbageBytes = () => cluster.node(away).gc.pressure().releasedBytes;
-  await cluster.bringBack(away);
+  await cluster.run(1000);
+  cluster.heal();
   await cluster.until(() => garbageBytes() > 0);
   assert.equal(garbageBytes(), chunkBytes);
 });
