@@ -1,6 +1,7 @@
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { runTool } from "../../harness/run-tool-io.ts";
 import type { JobResult } from "../results/measured.ts";
 import type { Job } from "./jobs.ts";
@@ -16,6 +17,19 @@ interface FioSide {
 /** Timeout for a job that fills the volume, and so has no fixed duration. */
 const preparationMsMax = 3_600_000;
 const slackMs = 60_000;
+
+const fioFolder = fileURLToPath(new URL("../../../.cache/fio", import.meta.url));
+const buildScript = fileURLToPath(new URL("build-fio.sh", import.meta.url));
+
+/** Returns the path of a fio that speaks iSCSI, and builds it on first use. */
+export async function buildFio(say: (line: string) => void): Promise<string> {
+  const fio = join(fioFolder, "fio");
+  if (existsSync(fio)) return fio;
+  say("building fio with the libiscsi engine");
+  const { code, output } = await runTool("sh", [buildScript, fioFolder], { timeoutMs: 600_000 });
+  if (code !== 0) throw new Error(`build-fio.sh: ${output}`);
+  return fio;
+}
 
 export async function runFio(options: {
   fio: string;
@@ -83,11 +97,12 @@ export function fioArguments(options: {
     "--scramble_buffers=1",
   ];
   if (job.alignBytes !== undefined) args.push(`--blockalign=${job.alignBytes}`);
+  if (job.isSkewed === true) args.push("--random_distribution=zoned:90/10:10/90");
   if (job.isUnique === true) args.push("--refill_buffers=1");
   if (options.warmsUp === true || job.isUnique === true) args.push("--randrepeat=0");
   if (job.flush === true) args.push("--fsync=1");
   if (job.prepares === undefined) args.push("--time_based", `--runtime=${seconds}`);
-  else args.push(`--io_size=${spanBytes * job.prepares}`);
+  else args.push(`--io_size=${Math.ceil(spanBytes * job.prepares)}`);
   for (const [at, url] of urls.entries()) {
     args.push(`--name=session${at + 1}`);
     if (isRbd) {

@@ -45,7 +45,7 @@ export function addJobs(bench: Command): void {
       "part of each volume that the jobs use (default: 2GiB for the standard set, else 512MiB)",
     )
     .option("--capacity <SIZE>", "space that each brick offers", "8GiB")
-    .option("--memory <SIZE>", "memory budget of each brick (default: as `endisk up`)")
+    .option("--memory <SIZE>", "memory budget of each brick and OSD (default: their own)")
     .option(
       "--peer-encryption <on|off>",
       "encrypt traffic between bricks, but not that of the build in --against (default: off)",
@@ -64,8 +64,7 @@ export function addJobs(bench: Command): void {
     .option("--from <FILE>", "measure nothing; show the results that --json wrote to FILE")
     .option("--compare <FILE>", "show each job's speed relative to the results in FILE")
     .option("--profile <DIR>", "write a CPU profile of each brick to DIR")
-    .action(async (options: Given, command: Command) => {
-      const given = options.set === "steady" ? withSteadyDefaults(options, command) : options;
+    .action(async (given: Given) => {
       const plot = given.plot === true ? picturesDefault : (given.plot ?? null);
       if (given.from !== undefined) {
         const result = readResult(given.from);
@@ -80,17 +79,6 @@ export function addJobs(bench: Command): void {
       }
       if (plot !== null) draw(plot, result);
     });
-}
-
-/** Defaults for the steady-state benchmark: three bricks, filled to two thirds by one volume. */
-const steadyDefaults = { bricks: "3", capacity: "2GiB", span: "2GiB", warmUp: "5", seconds: "10" };
-
-function withSteadyDefaults(given: Given, command: Command): Given {
-  const isDefault = (name: string) => command.getOptionValueSource(name) === "default";
-  const unfit = ["against", "ceph", "json", "plot", "compare"].find((name) => name in given);
-  if (unfit !== undefined) throw new UsageError(`--${unfit} cannot be used with --set steady`);
-  const defaults = Object.entries(steadyDefaults).filter(([name]) => isDefault(name));
-  return Object.assign({}, given, Object.fromEntries(defaults));
 }
 
 function planOf(given: Given): JobsPlan {
@@ -114,7 +102,6 @@ function planOf(given: Given): JobsPlan {
     bricks,
     sessions,
     volumes,
-    set,
     jobs: jobsOf(set, new RegExp(given.only!)),
     seconds: count("--seconds", given.seconds, 9999),
     warmUpSeconds: count("--warm-up", given.warmUp, 9999),
@@ -126,7 +113,7 @@ function planOf(given: Given): JobsPlan {
     ceph: given.ceph === true,
     against: given.against === undefined ? null : pairedProgram(given.against),
     stages: given.stages === true,
-    memory: given.memory ?? null,
+    memory: parseOptional("--memory", given.memory, sizeSchema),
     peerEncryption: parseOptional("--peer-encryption", given.peerEncryption, z.enum(["on", "off"])),
     before: given.compare === undefined ? null : readResult(given.compare).measured,
     profile: given.profile === undefined ? null : resolve(given.profile),

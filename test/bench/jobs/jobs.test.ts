@@ -13,7 +13,6 @@ test("no two measured fio jobs of a set have the same name and queue depth", () 
     const measured = jobSets[set].filter(({ prepares }) => prepares === undefined);
     const names = measured.map(({ name, depth }) => `${name}/${depth}`);
     assert.equal(new Set(names).size, names.length, set);
-    if (set === "steady") continue;
     assert.ok(jobSets[set][0]!.prepares !== undefined, `${set} begins with an empty volume`);
   }
 });

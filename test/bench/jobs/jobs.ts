@@ -15,6 +15,8 @@ export interface Job {
   spanBytes?: number;
   /** Random offsets are multiples of this. */
   alignBytes?: number;
+  /** Nine of ten commands go to the first tenth of the range. */
+  isSkewed?: boolean;
   /** Gap after each block. */
   skipBytes?: number;
   /** Every block is new random data, and each run uses different offsets. */
@@ -30,7 +32,7 @@ export interface Job {
 }
 
 /** Fills the volume, so that reads find data. */
-const fillJob: Job = {
+export const fillJob: Job = {
   name: "fill",
   pattern: "write",
   blockBytes: 1 * MiB,
@@ -50,9 +52,9 @@ const randomWrite = {
 } as const;
 const longRead = { name: "128 KiB seq. read", pattern: "read", blockBytes: 128 * KiB } as const;
 
-const wholeRead = { name: "1 MiB seq. read", pattern: "read", blockBytes: 1 * MiB } as const;
+export const wholeRead = { name: "1 MiB seq. read", pattern: "read", blockBytes: 1 * MiB } as const;
 const longWrite = { name: "1 MiB seq. write", pattern: "write", blockBytes: 1 * MiB } as const;
-const mix = { name: "16 KiB mix 70/30", pattern: "randrw", blockBytes: 16 * KiB } as const;
+export const mix = { name: "16 KiB mix 70/30", pattern: "randrw", blockBytes: 16 * KiB } as const;
 
 /**
  * A volume in use, with data that nothing can deduplicate and that outgrow the caches. The order
@@ -165,8 +167,6 @@ export const jobSets = {
   cached: cachedJobs,
   "working-set": workingSetJobs,
   map: [...mapJobs(1), ...mapJobs(10), ...mapJobs(100)],
-  // Empty, because steady.ts defines and runs this set's jobs itself.
-  steady: [],
 } as const satisfies Record<string, readonly Job[]>;
 export type JobSet = keyof typeof jobSets;
 

@@ -25,7 +25,7 @@ export interface BenchResult {
   rounds: number;
   sessions?: number;
   volumes?: number;
-  memory?: string | null;
+  memory?: number | null;
   measured: Measured[];
 }
 

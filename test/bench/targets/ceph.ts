@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { MiB } from "../../../brick/sizes.ts";
 import { endProcess } from "../../harness/end-process-io.ts";
 import { freePort } from "../../harness/free-port-io.ts";
 import { runTool } from "../../harness/run-tool-io.ts";
@@ -15,6 +16,8 @@ import { runTool } from "../../harness/run-tool-io.ts";
 const programs = ["ceph-mon", "ceph-mgr", "ceph-osd", "ceph", "rbd"];
 const packages = "ceph-mon ceph-mgr ceph-osd ceph-common fio";
 const placementGroups = 128;
+/** Ceph takes no smaller `osd memory target`. */
+const memoryTargetBytesMin = 896 * MiB;
 const settledMsMax = 120_000;
 /** An error quotes this much from the end of a daemon's log. */
 const logTailLength = 2000;
@@ -25,6 +28,8 @@ export interface CephOptions {
   copies: number;
   /** Capacity of each OSD. */
   capacityBytes: number;
+  /** The memory budget of each OSD in bytes, or null for Ceph's default. */
+  memory: number | null;
 }
 
 export class Ceph {
@@ -61,16 +66,21 @@ export class Ceph {
     await this.#run("rbd", ["create", name, "--size", `${sizeBytes}B`]);
   }
 
+  async changeSnapshot(verb: "create" | "rm", image: string, name: string): Promise<void> {
+    await this.#run("rbd", ["snap", verb, "--no-progress", `${image}@${name}`]);
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.#daemons.map((daemon) => endProcess(daemon, "SIGKILL")));
   }
 
-  async #start({ folder, osds, copies, capacityBytes }: CephOptions): Promise<void> {
+  async #start(options: CephOptions): Promise<void> {
+    const { folder, osds } = options;
     const id = randomUUID();
     const monitor = `v2:127.0.0.1:${await freePort()}`;
     mkdirSync(join(folder, "mon"), { recursive: true });
     mkdirSync(join(folder, "mgr"));
-    writeFileSync(this.configuration, settings({ folder, id, monitor, copies, capacityBytes }));
+    writeFileSync(this.configuration, settings({ ...options, id, monitor }));
     // Run each program once, so that a missing one fails early and names the packages.
     await this.#run("fio", ["--enghelp=rbd"]);
     for (const program of programs) await this.#run(program, ["--version"]);
@@ -130,13 +140,7 @@ export class Ceph {
   }
 }
 
-function settings(of: {
-  folder: string;
-  id: string;
-  monitor: string;
-  copies: number;
-  capacityBytes: number;
-}): string {
+function settings(of: CephOptions & { id: string; monitor: string }): string {
   const { folder, id, monitor, copies, capacityBytes } = of;
   const lines = {
     fsid: id,
@@ -162,7 +166,15 @@ function settings(of: {
     "mon allow pool size one": true,
     // Like END, answer a write only when every copy is durable.
     "rbd cache": false,
+    ...memorySettings(of.memory),
   };
   const text = Object.entries(lines).map(([name, value]) => `${name} = ${value}\n`);
   return `[global]\n${text.join("")}`;
+}
+
+/** Below Ceph's minimum, the cache gets half of the budget. That is more than a brick's caches. */
+function memorySettings(bytes: number | null): Record<string, number | boolean> {
+  if (bytes === null) return {};
+  if (bytes >= memoryTargetBytesMin) return { "osd memory target": bytes };
+  return { "bluestore cache autotune": false, "bluestore cache size": Math.floor(bytes / 2) };
 }

@@ -8,7 +8,8 @@ export interface ClusterPlan {
   sessions: number;
   volumes: number;
   capacity: string;
-  memory: string | null;
+  /** The memory budget of each brick, in bytes. */
+  memory: number | null;
   /** Whether traffic between bricks is encrypted. Null uses the default of `endisk up`. */
   peerEncryption: "on" | "off" | null;
   /** Folder for CPU profiles of the bricks, or null. */
@@ -17,12 +18,11 @@ export interface ClusterPlan {
 
 export function clusterOptions(plan: ClusterPlan): RealClusterOptions {
   const { bricks, capacity, memory, peerEncryption, profile } = plan;
-  const names = Array.from({ length: plan.volumes }, (_, volume) => volumeName(volume));
   return {
     bricks,
     capacity,
-    volumes: names.map((name) => `${name}:1TiB`),
-    ...(memory !== null && { memory }),
+    volumes: volumeNames(plan).map((name) => `${name}:1TiB`),
+    ...(memory !== null && { memory: `${memory}B` }),
     ...(peerEncryption !== null && { peerEncryption }),
     ...(profile !== null && {
       environment: { NODE_OPTIONS: `--cpu-prof --cpu-prof-dir=${profile}` },
@@ -30,7 +30,11 @@ export function clusterOptions(plan: ClusterPlan): RealClusterOptions {
   };
 }
 
-function volumeName(volume: number): string {
+export function volumeNames({ volumes }: Pick<ClusterPlan, "volumes">): string[] {
+  return Array.from({ length: volumes }, (_, volume) => volumeName(volume));
+}
+
+export function volumeName(volume: number): string {
   return `disk${volume}`;
 }
 
@@ -43,6 +47,10 @@ export function clusterTarget(cluster: RealCluster, plan: ClusterPlan): Target {
       cluster.url((volume % plan.bricks) + 1, volumeName(volume)),
     ),
     pids: () => bricks.map((number) => cluster.pid(number)),
+    snapshots: {
+      take: (name) => cluster.callApi("POST /v1/snapshots", { name, volumes: volumeNames(plan) }),
+      remove: (name) => cluster.callApi("POST /v1/snapshots/{name}/delete", { name }),
+    },
     scrape: () =>
       Promise.all(bricks.map(async (number) => new Samples(await cluster.metricsText(number)))),
   };

@@ -1,6 +1,7 @@
 import { closeSync, ftruncateSync, mkdirSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { Ceph } from "./ceph.ts";
+import { volumeName, volumeNames } from "./cluster-target.ts";
 import type { Target } from "./target.ts";
 import { Tgt } from "./tgt.ts";
 
@@ -43,20 +44,24 @@ export interface CephPlan extends PeerPlan {
   readonly bricks: number;
   readonly copies: number;
   readonly capacityBytes: number;
+  /** The memory budget of each OSD in bytes, or null for Ceph's default. */
+  readonly memory: number | null;
 }
 
 /** Starts Ceph with one OSD per brick of END. */
 export async function startCeph(plan: CephPlan): Promise<Peer> {
-  const { folder, bricks: osds, copies, capacityBytes } = plan;
-  const ceph = await Ceph.start({ folder, osds, copies, capacityBytes });
+  const { folder, bricks: osds, copies, capacityBytes, memory } = plan;
+  const ceph = await Ceph.start({ folder, osds, copies, capacityBytes, memory });
   try {
-    const imageOf = (volume: number) => `disk${volume}`;
-    for (let volume = 0; volume < plan.volumes; volume += 1) {
-      await ceph.createImage(imageOf(volume), plan.volumeBytes);
-    }
+    const images = volumeNames(plan);
+    for (const image of images) await ceph.createImage(image, plan.volumeBytes);
+    const onEachImage = (verb: "create" | "rm") => async (name: string) => {
+      for (const image of images) await ceph.changeSnapshot(verb, image, name);
+    };
     return {
       name: "Ceph",
-      urls: plan.sessionUrls(imageOf),
+      urls: plan.sessionUrls(volumeName),
+      snapshots: { take: onEachImage("create"), remove: onEachImage("rm") },
       cephConfiguration: ceph.configuration,
       pids: () => ceph.pids,
       scrape: async () => [],
