@@ -11,12 +11,17 @@ const unmapShare = 0.03;
 const copyShare = 0.25;
 /** Writes that travel in map entries, that cover one grain, and that span several. */
 const blockCounts = [1, 2, 2, 16, 16, 24, 32];
+/** Scattered writes come so fast that compaction is under pressure while bricks fail. */
+const scatterPauseMsMax = 40;
+const scatterBlocksMax = 7;
 
 /** A host that keeps overwriting one volume, with one command at a time. */
 export class Host {
   readonly disk: Ballast;
   /** The simulated time of its last write that was answered with GOOD. */
   writtenMs = 0;
+  /** The blocks that it has yet to overwrite in small pieces, all over the volume. */
+  scatterCount = 0;
   readonly #scene: Pick<Scene, "cluster">;
   readonly #prng: Prng;
   /** The number of distinct blocks that it writes, or 0 if all differ. */
@@ -52,13 +57,16 @@ export class Host {
 
   async #keepWriting(): Promise<void> {
     while (this.#isWriting) {
+      const isScattered = this.scatterCount > 0;
       const isUnmap = this.#prng.chance(unmapShare);
-      const outcome = await (isUnmap
-        ? this.disk.unmap(this.#drawRun())
-        : this.#write(this.#drawRun()));
+      const run = isScattered
+        ? this.disk.chooseRun(this.#prng, this.disk.blockCount, scatterBlocksMax)
+        : this.#drawRun();
+      this.scatterCount -= run.count;
+      const outcome = await (isUnmap ? this.disk.unmap(run) : this.#write(run));
       if (outcome !== "good") this.#onFault(outcome);
       else if (!isUnmap) this.writtenMs = this.#scene.cluster.world.clock.nowMs;
-      await pause(this.#scene, this.#prng.unit() * pauseMsMax);
+      await pause(this.#scene, this.#prng.unit() * (isScattered ? scatterPauseMsMax : pauseMsMax));
     }
   }
 

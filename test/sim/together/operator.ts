@@ -39,6 +39,8 @@ export class Operator {
   /** With odd seeds, hosts overwrite their data with only this many distinct blocks. */
   readonly patternCount: number;
   snapshots: KnownSnapshot[] = [];
+  /** With two seeds of four, hosts begin by overwriting this share of each volume. */
+  readonly #scatteredShare: number;
   readonly #sites: TwoSites;
   readonly #site: SimSite;
   readonly #prng: Prng;
@@ -56,6 +58,7 @@ export class Operator {
     this.#site = sites.bern;
     this.#prng = sites.prng.fork();
     this.patternCount = seed % 2 === 1 ? this.#prng.between(2, 8) : 0;
+    this.#scatteredShare = seed % 4 >= 2 ? 1 / 2 : 0;
     this.#say = say;
     this.#onFault = onFault;
   }
@@ -82,6 +85,7 @@ export class Operator {
       disks.push(disk);
     }
     for (const disk of disks) this.#addHost(disk);
+    for (const host of this.hosts) host.scatterCount = this.#scatteredShare * host.disk.blockCount;
   }
 
   /** Returns whether the cluster has accepted the request. */
