@@ -304,7 +304,7 @@ export class ChunkStore {
   #indexChunk(name: string, chunk: RecordChunk, owner: Owner, location: RecordLocation): void {
     const { index, protection, counters } = this.#deps;
     const known = index.find(chunk.key, name);
-    // A small chunk inside a map record may be stored already. Keep the first copy, as replay does.
+    // A small chunk inside a map record may be stored already. Keep the first copy.
     if (known !== null && !known.damaged) {
       protection.protect(chunk.key, owner, known);
       return;

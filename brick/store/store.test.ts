@@ -397,6 +397,20 @@ test("a damaged chunk is not returned, and counts as absent", async () => {
   assert.equal(store.chunks.has(key), false);
 });
 
+test("a chunk that was healed in the log stays healed after a crash", async () => {
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
+  const key = chunkKey(chunkOf(1, 8192));
+  await put(store, chunkOf(1, 8192));
+  store.checkpoint();
+  await store.checkpointed();
+  platform.files.get("log/segment-00000001")![4096]! ^= 1;
+  assert.ok(!(await store.chunks.read(key)).ok);
+  await put(store, chunkOf(1, 8192));
+  platform.kill();
+  assert.ok((await (await openStore(platform)).chunks.read(key)).ok);
+});
+
 test("damage in the middle of the log is reported; records before and after it are kept", async () => {
   const platform = new TracePlatform();
   const store = await openStore(platform);

@@ -404,7 +404,10 @@ export class Store {
   }
 }
 
-/** Indexes replayed chunks like new ones. Among duplicates, the first intact copy wins. */
+/**
+ * Indexes replayed chunks like new ones. Among duplicates the last intact copy wins, because it may
+ * have been written to heal the one before.
+ */
 function replaySinks(
   index: ChunkIndex,
   slotReplay: SlotReplay,
@@ -414,7 +417,7 @@ function replaySinks(
   const indexChunk = (chunk: RecordChunk, location: RecordLocation, damaged: boolean) => {
     const name = keyName(chunk.key);
     const known = index.find(chunk.key, name);
-    if (known !== null && (damaged || !known.damaged)) return;
+    if (known !== null && damaged) return;
     index.set(name, { ...chunkEntry(chunk, location), damaged }, known);
   };
   return {

@@ -2,6 +2,15 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks a rule of docs/internals/slots.md. */
 export const slotMutants: readonly Mutant[] = [
+  ...inFile("brick/store/store.test.ts", [
+    {
+      name: "replay keeps a rotten copy over the one that healed it",
+      file: "brick/store/store.ts",
+      text: "if (known !== null && damaged) return;",
+      instead: "if (known !== null && (damaged || !known.damaged)) return;",
+      scenario: "a chunk that was healed in the log stays healed after a crash",
+    },
+  ]),
   ...inFile("brick/store/store-crash.slow.test.ts", [
     {
       name: "slots: replay believes a record without hashing its slot",
