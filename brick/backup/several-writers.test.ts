@@ -75,6 +75,23 @@ test("a backup that is published just after its blocks were listed for removal k
   await assertWhole(repository, second);
 });
 
+test("a backup uploads the blocks that it reuses if they are pruned while it runs", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const first = await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+  await removeBackup(repository, first.name);
+  scene.wallMs += 2 * day;
+  const source = snapshot.since(null);
+  const { read } = source;
+  source.read = async (grains) => {
+    source.read = read;
+    await scene.prunes(repository, 2);
+    return read(grains);
+  };
+  const second = await backUpVolume(deps, scene.about(volume), source, null);
+  await scene.prunes(repository, 2);
+  await assertWhole(repository, second);
+});
+
 test("a damaged backup that commits late does not evict an intact one of the same snapshot", async () => {
   const { scene, repository, deps, volume, snapshot } = await beginScene();
   const about = scene.about(volume);

@@ -20,7 +20,8 @@ const options = {
 };
 
 async function write(volume: Volume, grain: number, content: number): Promise<void> {
-  const bytes = Buffer.alloc(grainBytes, content);
+  // A whole grain would go to a slot, and leave the log alone.
+  const bytes = Buffer.alloc(grainBytes - 512, content);
   while (!(await volume.write(grain * grainBytes, [bytes])).ok) await sleep(20);
 }
 

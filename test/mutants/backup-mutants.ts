@@ -8,6 +8,13 @@ const ranForDays = "a backup that stalled for days notices that its own blocks w
 export const backupMutants: readonly Mutant[] = [
   ...inFile("brick/backup/several-writers.test.ts", [
     {
+      name: "a backup is published without another look at the removal lists",
+      file: "brick/backup/backup-run.ts",
+      text: "      if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;\n",
+      instead: "",
+      scenario: "a backup uploads the blocks that it reuses if they are pruned while it runs",
+    },
+    {
       name: "listed places are freed without a second look",
       file: "brick/backup/prune.ts",
       text: "live[at]! |= bits;",
@@ -17,13 +24,6 @@ export const backupMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("test/sim/backups/backup-history.long.test.ts", [
-    {
-      name: "a backup is published without another look at the removal lists",
-      file: "brick/backup/backup-run.ts",
-      text: "      if (this.#lists.some(({ name }) => !this.#checked.has(name))) continue;\n",
-      instead: "",
-      scenario: sharedRepository,
-    },
     {
       name: "a page is used again although its blocks may lie elsewhere",
       file: "brick/backup/backup-run.ts",

@@ -75,7 +75,7 @@ export const protectionMutants: readonly Mutant[] = [
       file: "brick/upkeep/pin/pinned-copies.ts",
       text: 'urgency: "raise"',
       instead: 'urgency: "repair"',
-      scenario: "a pinned copy that does not fit leaves hosts their space",
+      scenario: "a pinned brick keeps space for hosts although its reports lag",
     },
     {
       name: "redundancy: the way back from a code fills the bricks",

@@ -129,7 +129,14 @@ export const releaseMutants: readonly Mutant[] = [
       file: "brick/volume/chunks/fetch-outcome.ts",
       text: "chunk.owner",
       instead: "0",
-      scenario: "a late release does not drop the same data, written again",
+      scenario: "a read that releases overtake again and again reports no loss",
+    },
+    {
+      name: "a gateway reports a lost chunk without asking the map again",
+      file: "brick/volume/gateway/gateway-reads.ts",
+      text: 'if (fault === "lost" && part.lostKeys?.has(name)) {',
+      instead: 'if (fault === "lost") {',
+      scenario: "a read that releases overtake again and again reports no loss",
     },
     {
       name: "release: the grains of one write have one owner",

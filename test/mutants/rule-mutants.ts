@@ -386,13 +386,6 @@ const compacting = inFile("test/sim/upkeep/compaction.test.ts", [
     instead: "const wanted = { copies: 1, degradedWrites: false };",
     scenario: "a compacted chunk is mapped only once all its copies are stored",
   },
-  {
-    name: "a gateway reports a lost chunk without asking the map again",
-    file: "brick/volume/gateway/gateway-reads.ts",
-    text: 'if (fault === "lost" && part.lostKeys?.has(name)) {',
-    instead: 'if (fault === "lost" && part.lostKeys?.has(name) !== true) {',
-    scenario: "a gateway rereads the address map if its cached records point to collected chunks",
-  },
 ]);
 
 const ciphertext = inFile("brick/upkeep/rewrite/rewrite-plan.slow.test.ts", [

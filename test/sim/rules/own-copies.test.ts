@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { chunkKey } from "../../../brick/chunk/key.ts";
+import { decodeChunkMark } from "../../../brick/chunk/mark-messages.ts";
 import { grainBytes, KiB } from "../../../brick/sizes.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { type SimCluster, volumeName } from "../sim-cluster.ts";
 import { isReady, isWorkOver, writeUntil } from "../testing/busy-host.ts";
 import { dataBytes, grainCount, passEpochs, startForCodes } from "../testing/codes.ts";
@@ -69,6 +71,15 @@ test("EXTENDED COPY from a volume with fewer copies answers with all of the targ
   const cluster = await startForCodes({ bricks: 3 });
   const wide = await cluster.volume("wide", { copies: 3 });
   await cluster.poll(() => isReady(cluster));
+  for (const data of cluster.disk.grains.values()) assert.equal(storedCopies(cluster, data), 2);
+  cluster.world.network.filter = (_from, _to, { type, reply, body }) => {
+    const marks =
+      type === messageType.chunkMark && !reply
+        ? decodeChunkMark(Buffer.concat(body as Buffer[]))
+        : null;
+    assert.notEqual(marks?.source, "other", "the copy tries to refer to its source's chunks");
+    return true;
+  };
   const source = { uuid: cluster.disk.record.uuid, offsetBytes: 0 };
   assert.ok((await cluster.world.complete((await wide.open()).copyFrom(source, 0, dataBytes))).ok);
   for (const data of cluster.disk.grains.values()) assert.equal(storedCopies(cluster, data), 3);

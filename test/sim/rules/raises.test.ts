@@ -87,6 +87,18 @@ test("a pinned copy that does not fit leaves hosts their space", async () => {
   await writeUntil(cluster, other, () => isWorkOver(cluster));
 });
 
+test("a pinned brick keeps space for hosts although its reports lag", async () => {
+  const { cluster } = await startFilled(3);
+  const { gc, store } = cluster.node(3);
+  const report = gc.pressure();
+  gc.pressure = () => report;
+  await cluster.submit({ type: "pinVolume", name, brick: 3 });
+  const freeShare = () => store.space().freeBytes / store.space().capacityBytes;
+  await cluster.until(() => freeShare() < growSlackMin);
+  await cluster.run(5000);
+  assert.ok(freeShare() > growSlackMin / 4, `${freeShare()}`);
+});
+
 test("the way back from a code leaves hosts their space, and can be given up", async () => {
   const { cluster, other } = await startFilled(3);
   cluster.disks.delete(other.name);

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { chunkGetMessage } from "../../../brick/chunk/chunk-messages.ts";
 import { chunkKey } from "../../../brick/chunk/key.ts";
 import { chunkReleaseMessage, decodeChunkMark } from "../../../brick/chunk/mark-messages.ts";
 import { noOwner } from "../../../brick/chunk/owner.ts";
@@ -7,7 +8,6 @@ import { flattenFromCount } from "../../../brick/cluster/flattening.ts";
 import { lossChecksOf } from "../../../brick/cluster/losses.ts";
 import { decodeMapWrite } from "../../../brick/map/messages/map-messages.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
-import { lossName } from "../../../brick/volume/chunks/fetch-outcome.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { textBytes } from "../engine/known-disk.ts";
 import { ReleaseWatch } from "../engine/release-watch.ts";
@@ -71,11 +71,37 @@ test("a late release does not drop the same data, written again", async () => {
   for (const brick of first.holders)
     void cluster.node(1).calls.request(brick, chunkReleaseMessage, late);
   await verify();
-  assert.notEqual(
-    lossName(extentsOf(cluster)[0]!),
-    lossName(first),
-    "a reader that missed both has lost nothing",
-  );
+});
+
+test("a read that releases overtake again and again reports no loss", async () => {
+  const { cluster, disk } = await start();
+  const gateway = 1;
+  await disk.writeText(gateway, 0, "text 0");
+  const { calls, store } = cluster.node(gateway);
+  // The gateway then reads its own copies by messages too, which can be held.
+  store.chunks.slices.readWholeNow = () => null;
+  const keys = [0, 1].map((number) => keyOf(`text ${number}`, 4 * KiB));
+  const isStored = (key: Buffer) => bricksWith(cluster, key).length > 0;
+  const call = calls.call.bind(calls);
+  const held: Parameters<typeof call>[] = [];
+  const sendHeld = () => held.splice(0).map((given) => calls.call(...given));
+  calls.call = (...given) => {
+    const body = given[1] === chunkGetMessage ? Buffer.concat([given[2]].flat() as Buffer[]) : null;
+    if (keys.some((key) => body?.includes(key) && isStored(key))) held.push(given);
+    else call(...given);
+  };
+  const read = disk.askRead(gateway, 0);
+  // Two texts take turns, so that the read also misses one key twice, under different owners.
+  for (let round = 1; round <= 5; round += 1) {
+    await cluster.until(() => held.length > 0 || read.outcome !== null);
+    assert.equal(read.outcome, null, `in round ${round}`);
+    await disk.writeText(gateway, 0, `text ${round % 2}`);
+    await cluster.until(() => !isStored(keys[1 - (round % 2)]!));
+    sendHeld();
+  }
+  calls.call = call;
+  sendHeld();
+  assert.equal(await cluster.answerTo(read), "text 1");
 });
 
 test("equal grains of one write, and a copy, outlive their first grain", async () => {

@@ -117,6 +117,7 @@ test("a host that writes the very bytes of a compressed chunk reads them back", 
   const twin = compressChunk(text)!;
   await cluster.disk.write(0, twin);
   assert.ok(liveExtents(cluster)[0]!.key.equals(liveExtents(cluster)[1]!.key));
+  await cluster.disk.verifyRange(0, 4 * KiB);
   for (const dataFragments of [1, 2] as const) {
     await protect(cluster, { dataFragments });
     await cluster.disk.verifyRange(0, twin.length);
