@@ -571,7 +571,7 @@ export function shortageCommands(
 function spaceCommands(state: ClusterState, brick: BrickRecord, heard: HeardBrick): Command[] {
   const { keepalive } = heard;
   const worse = isHealthWorthNoting(state, brick, keepalive.health);
-  if (!worse && !shouldCommitSpace(brick, keepalive)) return [];
+  if (!worse && !shouldCommitSpace(state, brick, keepalive)) return [];
   const health = worse ? keepalive.health : brick.health;
   return [{ type: "brickSpace", number: brick.number, ...notedSpace(keepalive), health }];
 }

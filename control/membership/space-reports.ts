@@ -1,5 +1,9 @@
 import type { SpacePressure } from "../../brick/cluster/brick-reports.ts";
-import type { BrickRecord } from "../../brick/cluster/cluster-state.ts";
+import {
+  type BrickRecord,
+  type ClusterState,
+  isReachable,
+} from "../../brick/cluster/cluster-state.ts";
 import type { Keepalive } from "./keepalive.ts";
 
 /**
@@ -16,12 +20,16 @@ const garbageStepShareMin = 1 / 512;
 type SpaceReport = Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
 
 /** Whether the report differs enough from the brick's record in the cluster state to commit it. */
-export function shouldCommitSpace(brick: BrickRecord, report: SpaceReport): boolean {
+export function shouldCommitSpace(
+  state: ClusterState,
+  brick: BrickRecord,
+  report: SpaceReport,
+): boolean {
   const { capacityBytes, usedBytes, full, pressure } = report;
   if (brick.full !== full || brick.capacityBytes !== capacityBytes) return true;
   if (Math.abs(brick.usedBytes - usedBytes) >= usedStepBytes(capacityBytes)) return true;
   if (pressure === undefined) return false;
-  return brick.pressure === undefined || hasChanged(brick.pressure, pressure, capacityBytes);
+  return brick.pressure === undefined || hasChanged(state, brick.pressure, pressure, capacityBytes);
 }
 
 /** Returns the space report as it is committed, with used space rounded down to a whole step. */
@@ -35,7 +43,19 @@ function usedStepBytes(capacityBytes: number): number {
   return Math.max(1, Math.floor(capacityBytes * usedStepShare));
 }
 
-function hasChanged(known: SpacePressure, reported: SpacePressure, capacityBytes: number): boolean {
+function garbageStepBytes(capacityBytes: number, { storedBytes }: SpacePressure): number {
+  return Math.max(
+    garbageStepShare * (capacityBytes - storedBytes),
+    garbageStepShareMin * capacityBytes,
+  );
+}
+
+function hasChanged(
+  state: ClusterState,
+  known: SpacePressure,
+  reported: SpacePressure,
+  capacityBytes: number,
+): boolean {
   const flags = [
     "short",
     "throttled",
@@ -45,10 +65,12 @@ function hasChanged(known: SpacePressure, reported: SpacePressure, capacityBytes
     "ignoresReleases",
   ] as const;
   if (flags.some((flag) => known[flag] !== reported[flag])) return true;
-  const stepBytes = Math.max(
-    garbageStepShare * (capacityBytes - reported.storedBytes),
-    garbageStepShareMin * capacityBytes,
-  );
+  const stepBytes = garbageStepBytes(capacityBytes, reported);
+  // Hidden bytes lie on other bricks too. A brick that is short of space would take them for data.
+  const isHiddenNews = ({ capacityBytes, pressure }: BrickRecord) =>
+    pressure?.short === true &&
+    Math.abs(known.hiddenBytes - reported.hiddenBytes) >= garbageStepBytes(capacityBytes, pressure);
+  if (Object.values(state.bricks).some((it) => isReachable(it) && isHiddenNews(it))) return true;
   const wantedBytes = ({ fileSystem }: SpacePressure) => fileSystem?.wantedBytes ?? 0;
   const hasGrown = Math.abs(wantedBytes(known) - wantedBytes(reported)) >= stepBytes;
   if (hasGrown || known.fileSystem?.id !== reported.fileSystem?.id) return true;

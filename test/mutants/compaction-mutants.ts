@@ -51,11 +51,72 @@ export const compactionMutants: readonly Mutant[] = [
       scenario: shared,
     },
     {
+      name: "compaction: a half-stored chunk is not counted as garbage",
+      file: "brick/volume/chunks/chunk-writer.ts",
+      text: "abandon: () => this.#giveUp(storing)",
+      instead: "abandon: () => this.#end(storing)",
+      scenario: "the copies of a rewrite that never gets its others count as garbage",
+    },
+    {
       name: "compaction: a rewrite counts as a change",
       file: "brick/upkeep/rewrite/rewrite-records.ts",
       text: "{ ...value, extents }",
       instead: "{ ...value, generation: value.generation + 1, extents }",
       scenario: "backups and mirrors find no change in compacted grains",
+    },
+    {
+      name: "space: what a rollback's volume has covered is kept",
+      file: "brick/upkeep/rewrite/rewrite-records.ts",
+      text: "entry.value.extents.filter(isCovered)",
+      instead: "entry.value.extents.filter(isCovered).slice(0, 0)",
+      scenario:
+        "a chunk of an origin goes once the volume has covered it, though nothing else moves",
+    },
+  ]),
+  ...inFile("brick/cluster/placement/debt.test.ts", [
+    {
+      name: "space: garbage that no sweep finds stops all compaction",
+      file: "brick/cluster/space-pressure.ts",
+      text: "throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;",
+      instead: "storedBytes;",
+      scenario: "garbage that sweeps do not find stops counting as slack once hosts wait",
+    },
+    {
+      name: "compaction: a full brick exerts no pressure",
+      file: "brick/cluster/placement/debt.ts",
+      text: "!full || pressure!.throttled",
+      instead: "!full",
+      scenario: "a full brick calls for compaction only if writes wait for it",
+    },
+  ]),
+  ...inFile("test/sim/upkeep/compaction-degraded.test.ts", [
+    {
+      name: "compaction: it waits for all copies although hosts wait for space",
+      file: compactor,
+      text: "!(mayDegrade && allowDegradedWrites(state))",
+      instead: "true",
+      scenario: "overwrites go on while fewer bricks are up than the volume has copies",
+    },
+    {
+      name: "compaction: it waits for a pinned brick that is down",
+      file: "brick/upkeep/rewrite/compaction-plan.ts",
+      text: "pins.filter((brick) => isReachable(brickOf(state, brick)))",
+      instead: "pins",
+      scenario: "overwrites go on while the brick of a pinned copy is down",
+    },
+    {
+      name: "compaction: it makes fewer copies than a volume allows",
+      file: compactor,
+      text: " && allowDegradedWrites(state)",
+      instead: "",
+      scenario: "no grain loses a copy while a volume forbids degraded writes",
+    },
+    {
+      name: "compaction: a primary with space keeps its hidden bytes to itself",
+      file: "control/membership/space-reports.ts",
+      text: "pressure?.short === true &&",
+      instead: "pressure?.short === true && capacityBytes < 0 &&",
+      scenario: "overwrites go on if one of the bricks that each chunk needs is full",
     },
   ]),
   ...inFile("brick/upkeep/rewrite/rewrite-plan.slow.test.ts", [

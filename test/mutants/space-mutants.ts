@@ -92,13 +92,6 @@ export const spaceMutants: readonly Mutant[] = [
       scenario:
         "with ample space, partly overwritten chunks count as reclaimable but are not compacted",
     },
-    {
-      name: "space: what a rollback's volume has covered is kept",
-      file: "brick/upkeep/rewrite/rewrite-records.ts",
-      text: "entry.value.extents.filter(isCovered)",
-      instead: "entry.value.extents.filter(isCovered).slice(0, 0)",
-      scenario: "a nearly full cluster accepts overwrites after a rollback's snapshots are deleted",
-    },
   ]),
   ...inFile("test/sim/upkeep/full-cluster.long.test.ts", [
     {
@@ -212,13 +205,6 @@ export const spaceMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("test/sim/upkeep/overwrite.long.test.ts", [
-    {
-      name: "space: garbage that no sweep finds stops all splits",
-      file: "brick/cluster/space-pressure.ts",
-      text: "throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;",
-      instead: "storedBytes;",
-      scenario: "overwrites stay fast while copy offload keeps dropping references to live chunks",
-    },
     {
       name: "space: the same data written again count as garbage",
       file: "brick/upkeep/gc/releaser.ts",

@@ -2,6 +2,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, type ClusterState, isReachable } from "../cluster-state.ts";
 import { noPressure, slackBytesOf } from "../space-pressure.ts";
 import { writableBytes } from "./fill-weights.ts";
+import { leavingForSpace } from "./full-bricks.ts";
 import { isLasting } from "./placement.ts";
 
 /**
@@ -18,6 +19,8 @@ const keptDebtShare = 0.7;
 export class ClusterDebt {
   /** Whether some brick is short of space, so that hosts wait for compaction or soon will. */
   readonly isShort: boolean;
+  /** Whether a brick that takes writes makes them wait. */
+  readonly areWritesThrottled: boolean;
   readonly #self: BrickNumber;
   readonly #bricks: readonly BrickRecord[];
   /**
@@ -30,6 +33,10 @@ export class ClusterDebt {
     this.#self = self;
     this.#bricks = Object.values(state.bricks).filter((it) => isReachable(it) && it.pressure);
     this.isShort = this.#bricks.some(({ pressure }) => pressure!.short || pressure!.throttled);
+    const leaving = leavingForSpace(state);
+    this.areWritesThrottled = this.#bricks.some(
+      ({ number, pressure }) => pressure!.throttled && !leaving.has(number),
+    );
     const used = new Set(Object.values(state.volumes).flatMap(({ shards }) => shards));
     const led = Map.groupBy(used, (shard) => state.shards[shard]?.primary);
     for (const primary of this.#bricks) {
@@ -54,9 +61,9 @@ export class ClusterDebt {
   excess(ownBytes: number): number {
     if (this.#bricks.length === 0) return 0;
     const debtOf = this.#freshDebt(ownBytes);
-    // A full brick gets no small writes.
+    // A full brick gets overwrites only if no other can take its place. They then wait for it.
     const onBricks = this.#bricks
-      .filter(({ full }) => !full)
+      .filter(({ full, pressure }) => !full || pressure!.throttled)
       .map((brick) => {
         const slackBytes = slackBytesOf(brick);
         if (slackBytes <= 0) return Number.POSITIVE_INFINITY;

@@ -1,6 +1,12 @@
 import { chunkSharedMessage, hasKeysMax } from "../../chunk/chunk-messages.ts";
-import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import {
+  brickOf,
+  type ClusterState,
+  isReachable,
+  keptVolumes,
+} from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
+import { copiesNeeded, type Redundancy, stays } from "../../cluster/placement/redundancy.ts";
 import { isAsWritten } from "../../map/table/grain.ts";
 import type { Debt } from "../../map/table/grain-splice.ts";
 import { partsOf } from "../../map/table/stored-parts.ts";
@@ -78,6 +84,31 @@ export function planCompaction(
   const upBytes = heldOn(pack.sources, (brick) => isReachable(brickOf(state, brick)));
   const debt = { bytes, hiddenBytes: Math.max(0, hiddenBytes) };
   return { ...pack, debt, heldBytes, freedBytes: gainBytes > 0 ? upBytes - takenBytes : 0 };
+}
+
+/** What a rewrite can store while bricks are down. Repair and pinned copies add the rest later. */
+export function redundancyNow(state: ClusterState, { copies, pins }: Redundancy): Redundancy {
+  return {
+    copies: copiesNeeded(state, { copies, degradedWrites: true }),
+    pins: pins.filter((brick) => isReachable(brickOf(state, brick))),
+  };
+}
+
+/** Whether a rewrite now would leave the chunk with fewer copies, or without its pinned one. */
+export function isDegraded(
+  state: ClusterState,
+  { holders }: Source,
+  wanted: Redundancy,
+  now: Redundancy,
+): boolean {
+  const staying = holders.filter((brick) => stays(state, brick));
+  const losesPin = wanted.pins.some((pin) => staying.includes(pin) && !now.pins.includes(pin));
+  return losesPin || now.copies < Math.min(wanted.copies, staying.length);
+}
+
+/** Clones and copies share chunks, so one volume that forbids degraded writes decides for all. */
+export function allowDegradedWrites(state: ClusterState): boolean {
+  return keptVolumes(state).every(({ degradedWrites }) => degradedWrites);
 }
 
 /** Whether every holder of these chunks would drop its copy at once. */

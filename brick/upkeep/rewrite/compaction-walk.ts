@@ -10,6 +10,8 @@ const restPerWork = 4;
 /** The pause after passes in which rewrites have failed. A lost chunk fails for good. */
 const retryMsMin = 2000;
 const retryMsMax = 3_600_000;
+/** After this many halvings of the mean debt, every grain qualifies that frees anything. */
+const halvingsMax = 5;
 
 /** What decides whether a shard's walk advances. */
 export interface CompactionNeed {
@@ -19,6 +21,8 @@ export interface CompactionNeed {
   readonly isTight: boolean;
   /** A fingerprint of what can make debt appear or payable without a host's write. */
   readonly news: string;
+  /** The grains that this brick has compacted, in any shard. */
+  readonly compactedCount: number;
 }
 
 /**
@@ -39,10 +43,12 @@ export class CompactionWalk extends ShardWalk {
   changedMs: number;
   /** The passes in a row that have compacted nothing under pressure. */
   fruitlessCount = 0;
+  /** How many of them found no work while space was short, and no other shard here had any. */
+  #starvedCount = 0;
   readonly #need: () => CompactionNeed;
   readonly #reviewEveryMs: number;
   #reviewMs = Number.NEGATIVE_INFINITY;
-  #begun = { atMs: 0, news: "" };
+  #begun = { atMs: 0, news: "", compactedCount: 0 };
   #isChanged = false;
   #restEndMs = Number.NEGATIVE_INFINITY;
   #failedCount = 0;
@@ -76,9 +82,18 @@ export class CompactionWalk extends ShardWalk {
     this.pass.hasCompacted = true;
   }
 
+  /**
+   * The share of the mean debt that a grain needs while space is short. Each pass without work
+   * halves it: the mean includes debt that cannot be paid now, such as on bricks that are down.
+   */
+  get demandedShare(): number {
+    return 1 / 2 ** this.#starvedCount;
+  }
+
   /** Passes under pressure keep the count fresh, so a review can wait. */
-  notePressed(nowMs: number): void {
+  notePressed(nowMs: number, isAwaited: boolean): void {
     this.pass.wasPressed = true;
+    this.pass.wasAwaited ||= isAwaited;
     if (this.isCounted && this.fruitlessCount === 0) this.#reviewMs = nowMs + this.#reviewEveryMs;
   }
 
@@ -90,24 +105,31 @@ export class CompactionWalk extends ShardWalk {
     if (news !== this.#begun.news && this.pass.mayHaveDebt) {
       this.#reviewBy(isPressed || isTight ? nowMs : nowMs + this.#reviewEveryMs);
     }
-    const mayFind = this.total.bytes > 0 && (this.fruitlessCount < 2 || this.#isChanged);
+    const { wasAwaited, hasFailed } = this.pass;
+    const mayDemandLess = wasAwaited && !hasFailed && this.#starvedCount <= halvingsMax;
+    const mayFind =
+      this.total.bytes > 0 && (this.fruitlessCount < 2 || mayDemandLess || this.#isChanged);
     return nowMs >= this.#reviewMs || (isPressed && mayFind);
   }
 
   override begin(nowMs: number): void {
     super.begin(nowMs);
     this.pass = newPass();
-    this.#begun = { atMs: nowMs, news: this.#need().news };
+    const { news, compactedCount } = this.#need();
+    this.#begun = { atMs: nowMs, news, compactedCount };
     this.#isChanged = false;
   }
 
   override finish(nowMs: number): void {
     super.finish(nowMs);
-    const { found, hasCompacted, hasFailed, wasPressed, isPutOff } = this.pass;
+    const { found, hasCompacted, hasFailed, wasPressed, wasAwaited, isPutOff } = this.pass;
     this.total = { ...found };
     this.isCounted = true;
     this.rank = nowMs;
     this.fruitlessCount = hasCompacted || !wasPressed ? 0 : this.fruitlessCount + 1;
+    const isAnyCompacted = this.#need().compactedCount > this.#begun.compactedCount;
+    if (isAnyCompacted || !wasAwaited) this.#starvedCount = 0;
+    else if (!hasFailed && !isPutOff) this.#starvedCount += 1;
     this.#failedCount = hasFailed && !hasCompacted ? this.#failedCount + 1 : 0;
     const restMs = Math.max(restMsMin, restPerWork * (nowMs - this.#begun.atMs));
     this.#restEndMs = hasCompacted ? nowMs : nowMs + Math.min(restMs, this.#reviewEveryMs);
@@ -135,6 +157,8 @@ function newPass() {
     /** Some grain has debt, or could get some when a snapshot or a copy goes. */
     mayHaveDebt: false,
     wasPressed: false,
+    /** A brick was short of space meanwhile. */
+    wasAwaited: false,
     hasCompacted: false,
     hasFailed: false,
     isPutOff: false,

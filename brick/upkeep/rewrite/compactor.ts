@@ -1,9 +1,8 @@
 import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
-import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { ClusterDebt } from "../../cluster/placement/debt.ts";
 import { emptiestOrder, localCopyPlacement } from "../../cluster/placement/placement.ts";
-import { writingCount } from "../../cluster/placement/redundancy.ts";
 import { growSlackMin, slackOf } from "../../cluster/placement/slack.ts";
 import { hiddenShareOf } from "../../cluster/space-pressure.ts";
 import { changesForm } from "../../cluster/volume-codes.ts";
@@ -17,11 +16,14 @@ import { type BrickNumber, grainBytes, MiB, sectorBytes, sectorsPerGrain } from 
 import type { Store } from "../../store/store.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import {
+  allowDegradedWrites,
   areReleasable,
   askSharing,
   type CompactionPlan,
+  isDegraded,
   obeysReleases,
   planCompaction,
+  redundancyNow,
 } from "./compaction-plan.ts";
 import { type CompactionNeed, CompactionWalk } from "./compaction-walk.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
@@ -37,6 +39,8 @@ import { readRecords } from "./rewrite-records.ts";
 
 /** A batch shares its messages, disk reads and flushes. */
 const batchBytesMax = 1 * MiB;
+/** The old chunks are in memory too, and may be mostly hidden. */
+const batchSourceBytesMax = 4 * MiB;
 const batchGrainsMax = 32;
 const batchesMax = 4;
 /** One more batch is in flight for each such share by which the debt exceeds its budget. */
@@ -81,6 +85,8 @@ type Mode = "review" | "pressed" | "awaited";
 interface Compaction extends RewriteTask {
   readonly plan: CompactionPlan;
   readonly lastOp: number;
+  /** Some of the data would have fewer copies than before, until bricks return. */
+  readonly isDegrading: boolean;
 }
 
 export class Compactor {
@@ -135,11 +141,13 @@ export class Compactor {
     const ready = Object.values(state.bricks).map(
       ({ number, status }) => obeysReleases(state, number) || status,
     );
-    const news = `${this.#deps.sweptEpoch()} ${cluster.isShort} ${this.#deps.isRepairing()} ${ready}`;
+    const space = [cluster.isShort, cluster.areWritesThrottled];
+    const news = `${this.#deps.sweptEpoch()} ${space} ${this.#deps.isRepairing()} ${ready}`;
     const need = {
       isPressed: excess > 1 && debtBytes > 0,
       isTight: slackOf(state) < growSlackMin,
       news,
+      compactedCount: this.counters.grains,
     };
     this.#totals = {
       state,
@@ -192,13 +200,15 @@ export class Compactor {
     const { isPressed, cluster, debtBytes } = this.totals;
     const mode: Mode = !isPressed ? "review" : cluster.isShort ? "awaited" : "pressed";
     if (isPressed) {
-      walk.notePressed(this.#nowMs());
+      walk.notePressed(this.#nowMs(), mode === "awaited");
       // The shards take turns.
       walk.rank = this.#nowMs();
       this.#rewriter.dropUnread(replica, entries);
     }
     const meanShare =
-      mode === "awaited" ? hiddenShareOf(this.#deps.state()) : cluster.meanShare(debtBytes);
+      mode === "awaited"
+        ? walk.demandedShare * hiddenShareOf(this.#deps.state())
+        : cluster.meanShare(debtBytes);
     const shareMin = Math.min(debtShareMax, meanMargin * meanShare);
     const isExact = mode !== "pressed" || walk.fruitlessCount > 0;
     walk.pass.countedTo = entries.at(-1) ?? walk.pass.countedTo;
@@ -260,7 +270,8 @@ export class Compactor {
       );
       if (records.length === 0) return [];
       const sources = sourcesOf(records.map(({ value }) => value.extents));
-      const grain = { at, records, sources, ...this.#rewriter.redundancyOf(records) };
+      const wanted = this.#rewriter.redundancyOf(records);
+      const grain = { at, records, sources, wanted, ...redundancyNow(state, wanted) };
       const plan = planCompaction(state, grain, new Map());
       return plan.debt.bytes > 0 ? { ...grain, plan } : [];
     });
@@ -271,21 +282,22 @@ export class Compactor {
     const sharing = await askSharing(this.#deps.calls, state, asked);
     walk.pass.hasFailed ||= sharing === null;
     return grains.flatMap((grain) => {
-      const { at, records, copies, pins } = grain;
+      const { at, records, wanted, copies, pins } = grain;
       const isShared = grain.plan.sources.some((source) => sharing?.has(source));
       const plan = isShared ? planCompaction(state, grain, sharing!) : grain.plan;
       walk.noteFound(plan.debt);
       if (sharing === null || (plan.freedBytes <= 0 && plan.scatteredSectors === 0)) return [];
       const lastOp = Math.max(...records.map(({ value }) => value.op));
-      return { at, copies, pins, chunks: plan.chunks, plan, lastOp };
+      const isDegrading = plan.sources.some((it) => isDegraded(state, it, wanted, grain));
+      return { at, copies, pins, chunks: plan.chunks, plan, lastOp, isDegrading };
     });
   }
 
   #isDue(walk: CompactionWalk, task: Compaction, mode: Mode, shareMin: number): boolean {
-    const { at, plan, copies, pins } = task;
+    const { at, plan } = task;
     const state = this.#deps.state();
-    const arePinsUp = pins.every((brick) => isReachable(brickOf(state, brick)));
-    if (copies > writingCount(state) || !arePinsUp) return false;
+    const mayDegrade = mode === "awaited" && this.totals.cluster.areWritesThrottled;
+    if (task.isDegrading && !(mayDegrade && allowDegradedWrites(state))) return false;
     const isFreeing = plan.freedBytes > 0;
     if (mode === "awaited") return isFreeing && plan.debt.bytes >= shareMin * plan.heldBytes;
     // A brick that reboots must not get its chunks copied, and one that keeps them gains nothing.
@@ -352,12 +364,14 @@ export class Compactor {
 
 function inBatches(tasks: readonly Compaction[], bytesMax: number): Compaction[][] {
   const batches: Compaction[][] = [];
-  let bytes = bytesMax;
+  let [bytes, sourceBytes] = [bytesMax, 0];
   for (const task of tasks) {
-    if (bytes >= bytesMax || batches.at(-1)!.length >= batchGrainsMax) {
+    const isFull = bytes >= bytesMax || sourceBytes >= batchSourceBytesMax;
+    if (isFull || batches.at(-1)!.length >= batchGrainsMax) {
       batches.push([]);
-      bytes = 0;
+      [bytes, sourceBytes] = [0, 0];
     }
+    for (const { chunkSectors } of task.plan.sources) sourceBytes += chunkSectors * sectorBytes;
     batches.at(-1)!.push(task);
     for (const { sectorCount } of task.chunks) bytes += sectorCount * sectorBytes;
   }

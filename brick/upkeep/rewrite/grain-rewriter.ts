@@ -270,8 +270,8 @@ export class GrainRewriter {
       const preferred = purpose === "upkeep" ? orderFor(source) : [...new Set([...pins, ...kept])];
       const bytes = { data: [content], lengthBytes: content.length, memory };
       const noteHolders = (holders: readonly BrickNumber[] | null) => {
+        if (holders !== null) stored[at] = { ...chunk, key, owner, holders, ...form };
         if (holders === null || pins.some((pin) => !holders.includes(pin))) resolve(false);
-        else stored[at] = { ...chunk, key, owner, holders, ...form };
         leftCount -= 1;
         if (leftCount === 0) resolve(true);
       };

@@ -99,6 +99,8 @@ class Storing {
   readonly withLocalCopy: boolean;
   readonly done: (outcome: StoreOutcome) => void;
   readonly stored: BrickNumber[] = [];
+  /** Those of `stored` that did not have the chunk before. */
+  readonly written: BrickNumber[] = [];
   asked: Asked[] = [];
   retryAtMs = 0;
   ended = false;
@@ -201,7 +203,7 @@ export class ChunkWriter {
     );
     this.#advance(storing);
     if (!storing.ended) this.#startSweep();
-    return { abandon: () => this.#end(storing) };
+    return { abandon: () => this.#giveUp(storing) };
   }
 
   /** The bricks that have yet to store a chunk of these grains. Null if none is being stored. */
@@ -350,7 +352,9 @@ export class ChunkWriter {
       this.#askAgainSoon(storing);
       return;
     }
-    this.#end(storing);
+    // New data get a second try as an overwrite, which finds the copies that were made.
+    if (storing.purpose === "new") this.#end(storing);
+    else this.#giveUp(storing);
     storing.done({ ok: false, fault: "no_space" });
   }
 
@@ -435,12 +439,14 @@ export class ChunkWriter {
       if (!storing.ended) this.#handleStatus(storing, asked, inTime, fit?.[at] ?? null);
       else if (fit?.[at] === putStatus.stored) garbageBytes += storing.lengthBytes;
     }
-    if (garbageBytes > 0) {
-      // The map will not list these late copies, so no release would ever reach them.
-      const body = encodeChunkRelease({ gcEpoch: 0, chunks: [], garbageBytes, historyBytes: 0 });
-      this.#context.calls.tell(brick, chunkReleaseMessage, body);
-    }
+    if (garbageBytes > 0) this.#reportGarbage(brick, garbageBytes);
     this.#beginWaiting();
+  }
+
+  /** Reports copies that the map will not list, so that no release would ever reach them. */
+  #reportGarbage(brick: BrickNumber, garbageBytes: number): void {
+    const body = encodeChunkRelease({ gcEpoch: 0, chunks: [], garbageBytes, historyBytes: 0 });
+    this.#context.calls.tell(brick, chunkReleaseMessage, body);
   }
 
   #beginWaiting(): void {
@@ -461,13 +467,19 @@ export class ChunkWriter {
       if (isDuplicate) {
         stats.deduplicatedCopies += 1;
         stats.deduplicatedBytes += storing.lengthBytes;
-      }
+      } else storing.written.push(asked.brick);
     } else if (status === putStatus.bad && asked.state === "waiting" && !asked.alone) {
       asked.alone = true;
       this.#queue({ storing, asked });
       return;
     } else asked.state = !inTime || status === putStatus.busy ? "late" : "refused";
     this.#advance(storing);
+  }
+
+  #giveUp(storing: Storing): void {
+    if (storing.ended) return;
+    this.#end(storing);
+    for (const brick of storing.written) this.#reportGarbage(brick, storing.lengthBytes);
   }
 
   #end(storing: Storing): void {

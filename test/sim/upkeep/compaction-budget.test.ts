@@ -96,6 +96,38 @@ test("chunks that a copy shares are no debt until its source is gone", async () 
   await host.verify();
 });
 
+test("a chunk of an origin goes once the volume has covered it, though nothing else moves", async () => {
+  const { cluster, host, overwrite } = await startFilled();
+  await overwrite(blocksPerGrain / 2);
+  for (let grain = 0; grain < grainCount; grain += 1) {
+    const half = { first: (grain + 0.5) * blocksPerGrain, count: blocksPerGrain / 2 };
+    assert.equal(await host.complete(host.write(half)), "good");
+  }
+  await cluster.snapshot("before");
+  const to = { name: volumeName, snapshot: "before", force: true };
+  const { undo } = await cluster.api("POST /v1/volumes/{name}/rollback", to);
+  for (const name of ["before", undo!])
+    await cluster.api("POST /v1/snapshots/{name}/delete", { name });
+  await overwrite(blocksPerGrain / 2);
+  assert.equal(compacted(cluster), 0);
+  await cluster.until(() => storedBytes(cluster) === 2 * grainCount * grainBytes);
+  await host.verify();
+});
+
+test("the copies of a rewrite that never gets its others count as garbage", async () => {
+  const { cluster, overwrite } = await startFilled();
+  await overwrite(1);
+  const { primary } = cluster.shard();
+  const unreleasedBytes = () => cluster.node(primary).store.counters.unreleasedBytes;
+  assert.equal(unreleasedBytes(), 0);
+  const puts = [messageType.chunkPut, messageType.chunkPuts];
+  cluster.world.network.filter = (_from, to, { type, reply }) =>
+    to === primary || reply || !puts.includes(type);
+  await cluster.until(() => cluster.node(primary).compactor.counters.failed >= grainCount);
+  await cluster.run(100);
+  assert.equal(unreleasedBytes(), grainCount * grainBytes);
+});
+
 test("backups and mirrors find no change in compacted grains", async () => {
   const { cluster, host, overwrite } = await startFilled();
   await overwrite(1);
