@@ -71,6 +71,13 @@ export const protectionMutants: readonly Mutant[] = [
       scenario: "at 70 %, data go from two copies straight to 4+2 while a host writes",
     },
     {
+      name: "redundancy: primaries ask a pinned brick to fill its last tenth",
+      file: "brick/cluster/placement/pins.ts",
+      text: "isPinOpen(state, pin) && mayGrowOn(state, pin)",
+      instead: "isPinOpen(state, pin)",
+      scenario: "a pinned copy that does not fit leaves hosts their space",
+    },
+    {
       name: "redundancy: a pinned copy fills its brick",
       file: "brick/upkeep/pin/pinned-copies.ts",
       text: 'urgency: "raise"',

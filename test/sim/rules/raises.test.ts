@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { growSlackMin, slackOf } from "../../../brick/cluster/placement/slack.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import { volumeName as name, SimCluster } from "../sim-cluster.ts";
 import { isReady, isWorkOver, writeUntil } from "../testing/busy-host.ts";
@@ -82,7 +83,13 @@ test("a pinned copy that does not fit leaves hosts their space", async () => {
   await cluster.submit({ type: "pinVolume", name, brick: 3 });
   await writeUntil(cluster, other, () => waitsFor(cluster, /left to hosts: .* another brick/));
   const endMs = cluster.world.clock.nowMs + 5000;
+  let askedMs = 0;
+  cluster.world.network.filter = (_from, _to, { type }) => {
+    if (type === messageType.chunkCopy) askedMs = cluster.world.clock.nowMs;
+    return true;
+  };
   await writeUntil(cluster, other, () => cluster.world.clock.nowMs > endMs);
+  assert.ok(askedMs < endMs - 4000, "primaries keep asking the brick for copies");
   await cluster.api("POST /v1/volumes/{name}/pin", { name });
   await writeUntil(cluster, other, () => isWorkOver(cluster));
 });
