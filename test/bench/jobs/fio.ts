@@ -102,7 +102,7 @@ export function fioArguments(options: {
   if (options.warmsUp === true || job.isUnique === true) args.push("--randrepeat=0");
   if (job.flush === true) args.push("--fsync=1");
   if (job.prepares === undefined) args.push("--time_based", `--runtime=${seconds}`);
-  else args.push(`--io_size=${Math.ceil(spanBytes * job.prepares)}`);
+  else args.push(`--io_size=${spanBytes * job.prepares}`);
   for (const [at, url] of urls.entries()) {
     args.push(`--name=session${at + 1}`);
     if (isRbd) {
