@@ -8,7 +8,7 @@ import { red, SnapshotScene } from "./state/testing/snapshot-scene.ts";
 const noPressure = {
   reserveBytes: 0,
   storedBytes: 0,
-  releasedBytes: 0,
+  deadBytes: 0,
   hiddenBytes: 0,
   lastSweptBytes: 0,
   short: false,

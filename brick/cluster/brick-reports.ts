@@ -11,7 +11,7 @@ export interface SpacePressure {
   /** The size of all its chunks with their headers, garbage included. */
   readonly storedBytes: number;
   /** The estimated bytes of its chunks that wait for a sweep. */
-  readonly releasedBytes: number;
+  readonly deadBytes: number;
   /** Overwritten bytes inside live chunks (all copies), in the shards this brick leads. */
   readonly hiddenBytes: number;
   /** What compaction has to copy or free in those shards (placement/debt.ts). */

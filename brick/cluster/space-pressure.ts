@@ -8,7 +8,7 @@ import { type BrickRecord, type ClusterState, isReachable } from "./cluster-stat
  * estimates its own part from the cluster's total (docs/internals/space.md).
  */
 
-export type GarbageBytes = Pick<SpacePressure, "storedBytes" | "releasedBytes" | "hiddenBytes">;
+export type GarbageBytes = Pick<SpacePressure, "storedBytes" | "deadBytes" | "hiddenBytes">;
 
 /** Cached by the state's immutable `bricks` table, because every stored chunk needs it. */
 const sums = new WeakMap<ClusterState["bricks"], GarbageBytes>();
@@ -17,7 +17,7 @@ const sums = new WeakMap<ClusterState["bricks"], GarbageBytes>();
 export const noPressure: SpacePressure = {
   reserveBytes: 0,
   storedBytes: 0,
-  releasedBytes: 0,
+  deadBytes: 0,
   hiddenBytes: 0,
   lastSweptBytes: 0,
   short: false,
@@ -42,9 +42,9 @@ export function hiddenShareOf(
   }
   const reported = reportOf(bricks[self]);
   const storedBytes = Math.max(1, sum.storedBytes - reported.storedBytes + own.storedBytes);
-  const releasedBytes = sum.releasedBytes - reported.releasedBytes + own.releasedBytes;
+  const deadBytes = sum.deadBytes - reported.deadBytes + own.deadBytes;
   const hiddenBytes = sum.hiddenBytes - reported.hiddenBytes + own.hiddenBytes;
-  return Math.max(0, Math.min(storedBytes - releasedBytes, hiddenBytes)) / storedBytes;
+  return Math.max(0, Math.min(storedBytes - deadBytes, hiddenBytes)) / storedBytes;
 }
 
 function reportOf(brick: BrickRecord | undefined): GarbageBytes {
@@ -54,7 +54,7 @@ function reportOf(brick: BrickRecord | undefined): GarbageBytes {
 function added(sum: GarbageBytes, report: GarbageBytes): GarbageBytes {
   return {
     storedBytes: sum.storedBytes + report.storedBytes,
-    releasedBytes: sum.releasedBytes + report.releasedBytes,
+    deadBytes: sum.deadBytes + report.deadBytes,
     hiddenBytes: sum.hiddenBytes + report.hiddenBytes,
   };
 }
@@ -98,9 +98,9 @@ const sweepsAheadMax = 6;
  * partly overwritten chunks fill part of the reserve.
  */
 export function slackBytesOf({ capacityBytes, pressure = noPressure }: BrickRecord): number {
-  const { reserveBytes, storedBytes, releasedBytes, throttled, lastSweptBytes } = pressure;
+  const { reserveBytes, storedBytes, deadBytes, throttled, lastSweptBytes } = pressure;
   // The estimate may be too high, since deduplicated chunks may still be in use. While writes are
   // throttled, trust only what GC really frees, or compaction would never reclaim space.
   const provenBytes = throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;
-  return capacityBytes - reserveBytes - storedBytes + Math.min(releasedBytes, provenBytes);
+  return capacityBytes - reserveBytes - storedBytes + Math.min(deadBytes, provenBytes);
 }

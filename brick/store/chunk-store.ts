@@ -134,7 +134,7 @@ export class ChunkStore {
       bytesPerSecond: gauge.bytesPerSecond(isUpkeep),
       headroomBytes: gauge.headroomBytes(),
       freeLogBytes: gauge.unwrittenBytes(),
-      garbageBytes: gauge.garbage().releasedBytes,
+      garbageBytes: gauge.garbage().deadBytes,
     });
   }
 

@@ -29,7 +29,7 @@ test("the superblock encodes to its golden bytes and decodes from them", () => {
   assert.equal(bytes.length, 4096);
   assert.equal(
     bytes.toString("hex", 0, 56),
-    "454e447302010102040000000a0b0c0d0000001122334455" +
+    "454e447303010102040000000a0b0c0d0000001122334455" +
       "00112233445566778899aabbccddeefff0e0d0c0b0a090807060504030201000",
   );
   assert.equal(bytes.toString("hex", 56, 64), "0000000102030405");
@@ -39,7 +39,7 @@ test("the superblock encodes to its golden bytes and decodes from them", () => {
   );
   assert.ok(bytes.subarray(104, 508).equals(Buffer.alloc(404)));
   assert.ok(bytes.subarray(512).equals(Buffer.alloc(4096 - 512)));
-  assert.equal(bytes.toString("hex", 508, 512), "9e0d45f3");
+  assert.equal(bytes.toString("hex", 508, 512), "923db0ee");
   assert.deepEqual(decodeSuperblock(bytes), { superblock, writeCount: 0x11_2233_4455 });
 });
 

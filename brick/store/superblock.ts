@@ -49,7 +49,7 @@ export interface Superblock {
 export const superblockPaths = ["superblock-a", "superblock-b"] as const;
 
 /** Raise it whenever any binary file of a store changes its format, Raft's too. */
-export const superblockVersion = 2;
+export const superblockVersion = 3;
 const superblockBytes = 512;
 const superblockFileBytes = 4096;
 const superblockMagic = 0x454e4473;

@@ -74,13 +74,7 @@ function hasChanged(
   const wantedBytes = ({ fileSystem }: SpacePressure) => fileSystem?.wantedBytes ?? 0;
   const hasGrown = Math.abs(wantedBytes(known) - wantedBytes(reported)) >= stepBytes;
   if (hasGrown || known.fileSystem?.id !== reported.fileSystem?.id) return true;
-  const sizes = [
-    "reserveBytes",
-    "storedBytes",
-    "releasedBytes",
-    "hiddenBytes",
-    "debtBytes",
-  ] as const;
+  const sizes = ["reserveBytes", "storedBytes", "deadBytes", "hiddenBytes", "debtBytes"] as const;
   if (reported.throttled && Math.abs(known.lastSweptBytes - reported.lastSweptBytes) >= stepBytes)
     return true;
   return sizes.some((size) => {

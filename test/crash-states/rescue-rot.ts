@@ -24,7 +24,7 @@ const options = {
   capacityBytes: 32 * MiB,
   segmentBytes: 256 * KiB,
   timing: { gcEveryMs: 200, gcUrgentEveryMs: 200 },
-  gcOptions: { releasedShare: 0, idleMs: 0 },
+  gcOptions: { garbageShare: 0, idleMs: 0 },
 };
 
 /**

@@ -16,7 +16,7 @@ const options = {
   segmentBytes: 256 * KiB,
   bootstrap: { shardCount: 4, shardSpan: 1 },
   timing: { gcEveryMs: 100, gcUrgentEveryMs: 100 },
-  gcOptions: { releasedShare: 0, idleMs: 0 },
+  gcOptions: { garbageShare: 0, idleMs: 0 },
 };
 
 async function write(volume: Volume, grain: number, content: number): Promise<void> {

@@ -97,6 +97,13 @@ export const slotMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/store/slots/slots.test.ts", [
     {
+      name: "slots: they take the end of a small file system",
+      file: "brick/store/space/space-gauge.ts",
+      text: "!isDiskFull && this.reachableBytes()",
+      instead: "!isDiskFull && this.unwrittenBytes()",
+      scenario: "slots leave the end of a small file system to the log",
+    },
+    {
       name: "slots: an older index is believed",
       file: "brick/store/store.ts",
       text: "checkpoint.slotGeneration < superblock.slotGeneration",

@@ -87,8 +87,8 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: hidden bytes count as used",
       file: "brick/store/space/space-gauge.ts",
-      text: "this.storedBytes() - releasedBytes - hiddenBytes",
-      instead: "this.storedBytes() - releasedBytes",
+      text: "this.storedBytes() - deadBytes - hiddenBytes",
+      instead: "this.storedBytes() - deadBytes",
       scenario:
         "with ample space, partly overwritten chunks count as reclaimable but are not compacted",
     },
@@ -247,7 +247,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: splits may not use the reserve",
       file: "brick/store/space/space-gauge.ts",
-      text: "const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);",
+      text: "const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(deadBytes, stepBytes / 2);",
       instead: "const endBytes = Math.min(upkeepBytes, hostBytes);",
       scenario: "rewrites may use one more step of the reserve after hosts have been stopped",
     },

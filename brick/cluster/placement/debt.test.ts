@@ -20,7 +20,7 @@ function excessWith(last: Partial<SpacePressure>, full = false): number {
 }
 
 test("garbage that sweeps do not find stops counting as slack once hosts wait", () => {
-  const report = { storedBytes: 970, releasedBytes: 400 };
+  const report = { storedBytes: 970, deadBytes: 400 };
   assert.ok(excessWith(report) < 1);
   assert.ok(excessWith({ ...report, throttled: true, lastSweptBytes: 100 }) < 1);
   assert.ok(excessWith({ ...report, throttled: true, lastSweptBytes: 0 }) > 1);

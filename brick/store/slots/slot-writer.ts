@@ -9,8 +9,11 @@ import { encodeSlotRecord } from "./slot-record.ts";
 
 /** The longest that chunks wait for a new segment. Without fallocate, making one takes seconds. */
 const growthWaitMs = 100;
-/** The most slots in one disk write and one log record: 4 MiB. */
-const writeSlotsMax = 64;
+/**
+ * The most slots that are being written: 4 MiB. Direct I/O copies them, and copies that outgrow the
+ * pool of buffers make V8 collect its whole heap more than twice as often.
+ */
+const writingSlotsMax = 64;
 
 interface SlotWriterDeps {
   readonly platform: Platform;
@@ -37,6 +40,7 @@ export class SlotWriter {
   backgroundBytes = 0;
   readonly #deps: SlotWriterDeps;
   #queue: LogRecord[] = [];
+  #writingCount = 0;
   /** Chunks that do not fill a run share one. */
   readonly #sharedRun: SlotCursor = { segment: 0, run: 0 };
   readonly #scattered: SlotCursor = { segment: 0, run: 0 };
@@ -73,7 +77,9 @@ export class SlotWriter {
     let at = 0;
     for (; at < queue.length; at += 1) {
       const record = queue[at]!;
-      if (fillsRun(queue, at)) own = { cursor: { segment: 0, run: 0 }, end: at + runSlots };
+      const isRun = fillsRun(queue, at);
+      if (this.#writingCount + (isRun ? runSlots : 1) > writingSlotsMax) break;
+      if (isRun) own = { cursor: { segment: 0, run: 0 }, end: at + runSlots };
       const slot = this.#take(record, at < own.end ? own.cursor : this.#sharedRun);
       if (slot === "later") break;
       if (slot !== null) this.#addTo(writes, slot, record);
@@ -122,11 +128,12 @@ export class SlotWriter {
   }
 
   #addTo(writes: SlotWrite[], slot: Slot, record: LogRecord): void {
+    this.#writingCount += 1;
     const last = writes.at(-1);
     const isNext =
       last?.first.segment === slot.segment &&
       last.first.offsetBytes + last.records.length * slotBytes === slot.offsetBytes;
-    if (isNext && last.records.length < writeSlotsMax) last.records.push(record);
+    if (isNext) last.records.push(record);
     else {
       const { epoch } = this.#deps.segments.table.byNumber.get(slot.segment)!;
       writes.push({ first: { ...slot, epoch, lengthBytes: slotBytes }, records: [record] });
@@ -163,6 +170,8 @@ export class SlotWriter {
     }
     await written;
     for (const record of records) this.#countQueued(record, -1);
+    this.#writingCount -= records.length;
+    this.#flush();
   }
 
   async #write(writes: readonly SlotWrite[]): Promise<void> {

@@ -30,16 +30,16 @@ class Scene {
     );
   }
 
-  static async open(image = new DiskImage()): Promise<Scene> {
+  static async open(image = new DiskImage(), segmentSlots = 4): Promise<Scene> {
     const scene = new Scene(image);
-    await scene.restart();
+    await scene.restart(segmentSlots);
     return scene;
   }
 
-  async restart(): Promise<void> {
+  async restart(segmentSlots = 4): Promise<void> {
     this.platform.kill();
     this.#held = null;
-    this.store = (await openStore(this.platform, 4 * slotBytes)).store;
+    this.store = (await openStore(this.platform, segmentSlots * slotBytes)).store;
   }
 
   /** Holds up the matching calls until the result is called. */
@@ -248,6 +248,31 @@ test("a chunk goes to the log if a new segment takes long", async () => {
   scene.platform.fireTimers();
   await putting;
   assert.deepEqual([await scene.stored(), scene.store.counters.slotBytesWritten], [[1], 0]);
+});
+
+test("slots leave the end of a small file system to the log", async () => {
+  const scene = await Scene.open();
+  await scene.put([1, 2, 3, 4]);
+  scene.store.gauge.capacity.bytes = 16 * slotBytes;
+  await scene.put([5]);
+  assert.equal(scene.store.counters.slotBytesWritten, 4 * slotBytes);
+  assert.deepEqual(await scene.stored(), [1, 2, 3, 4, 5]);
+});
+
+test("at most 4 MiB of slots are written at a time", async () => {
+  const scene = await Scene.open(new DiskImage(), 48);
+  const numbers = Array.from({ length: 80 }, (_, at) => at + 1);
+  await scene.put(numbers);
+  await scene.free(...numbers);
+  const { counters } = scene.store;
+  const beforeBytes = counters.slotBytesWritten;
+  const goOn = scene.hold(/write log.slots/);
+  const putting = scene.put(numbers);
+  await turns();
+  assert.equal(counters.slotBytesWritten - beforeBytes, 64 * slotBytes);
+  goOn();
+  await putting;
+  assert.equal(counters.slotBytesWritten - beforeBytes, 80 * slotBytes);
 });
 
 test("a full file system adds no slots, and the free ones are still used", async () => {

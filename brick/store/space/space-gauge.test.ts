@@ -19,7 +19,7 @@ async function storeWithHiddenBytes() {
     Store.open(world.platform(1), { ...sizes, participants: [], identity }),
   );
   const { gauge } = store;
-  gauge.garbage = () => ({ releasedBytes: 0, hiddenBytes: gauge.storedBytes() / 2, roundMs: 1000 });
+  gauge.garbage = () => ({ deadBytes: 0, hiddenBytes: gauge.storedBytes() / 2, roundMs: 1000 });
   let putCount = 0;
   const put = (purpose: PutPurpose) => {
     const bytes = Buffer.alloc(chunkBytes);
@@ -56,6 +56,6 @@ test("a store without garbage refuses rewrites that have used up their step of t
   // The throttle lets the last chunk through only after several attempts.
   while (store.gauge.bytesPerSecond(true) > 0) await world.complete(put("upkeep"));
   assert.deepEqual(await world.complete(put("upkeep")), { ok: false, fault: { code: "busy" } });
-  store.gauge.garbage = () => ({ releasedBytes: 0, hiddenBytes: 0, roundMs: 1000 });
+  store.gauge.garbage = () => ({ deadBytes: 0, hiddenBytes: 0, roundMs: 1000 });
   assert.deepEqual(await world.complete(put("upkeep")), { ok: false, fault: { code: "no_space" } });
 });

@@ -21,8 +21,8 @@ import { UsableCapacity } from "./usable-capacity.ts";
 
 /** The garbage among a brick's chunks, as garbage collection estimates it. */
 export interface GarbageEstimate {
-  /** Overwritten or unmapped, and not swept yet. */
-  readonly releasedBytes: number;
+  /** Chunks that nothing names any more, and that are not dropped yet. */
+  readonly deadBytes: number;
   /** Overwritten parts of chunks that are still needed for their other parts. */
   readonly hiddenBytes: number;
   /** How long a round of garbage collection takes. */
@@ -58,7 +58,7 @@ interface GaugeDeps {
 
 export class SpaceGauge {
   /** Estimates this brick's garbage. Garbage collection replaces this default when it starts. */
-  garbage: () => GarbageEstimate = () => ({ releasedBytes: 0, hiddenBytes: 0, roundMs: 0 });
+  garbage: () => GarbageEstimate = () => ({ deadBytes: 0, hiddenBytes: 0, roundMs: 0 });
   /** False until the segment cleaner runs, and while it finds no segment to free. */
   mayClean = false;
   readonly capacity: UsableCapacity;
@@ -140,10 +140,10 @@ export class SpaceGauge {
     return this.reachableBytes() >= roomyShare * this.capacity.bytes;
   }
 
-  /** Whether the log can give a segment to slots without making writes wait for the cleaner. */
+  /** Whether the log can give a segment to slots, and keep the space that the cleaner needs. */
   maySpareSegment(): boolean {
     const { isDiskFull, table } = this.#deps.segments;
-    return !isDiskFull && this.unwrittenBytes() >= this.cleaningBandBytes() + table.segmentBytes;
+    return !isDiskFull && this.reachableBytes() >= this.cleaningBandBytes() + table.segmentBytes;
   }
 
   /** Writes are throttled to the segment cleaner's pace when the log has less space than this. */
@@ -177,7 +177,7 @@ export class SpaceGauge {
    */
   isShort(): boolean {
     const shortBytes = shortSegments * this.#deps.segments.table.segmentBytes;
-    const isUsedUp = this.headroomBytes() < Math.max(shortBytes, this.garbage().releasedBytes);
+    const isUsedUp = this.headroomBytes() < Math.max(shortBytes, this.garbage().deadBytes);
     const nowMs = this.#deps.clock.nowMs();
     const isShort = isUsedUp || this.unwrittenBytes() < this.cleaningBandBytes();
     if (isShort) this.#shortUntilMs = nowMs + shortForMs;
@@ -200,23 +200,23 @@ export class SpaceGauge {
 
   /** The permitted write rate for background work or for hosts; infinite while space is ample. */
   bytesPerSecond(isUpkeep: boolean): number {
-    const { releasedBytes, hiddenBytes, roundMs } = this.garbage();
+    const { deadBytes, hiddenBytes, roundMs } = this.garbage();
     const { hostBytes, upkeepBytes, stepBytes } = this.limits();
     const queuedBytes = this.#deps.queuedBytes();
     const takenBytes = this.storedBytes() + queuedBytes + this.#deps.queuedSlotBytes();
     // Garbage from background work may exceed the hosts' limit, but must not stop their writes.
-    const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(releasedBytes, stepBytes / 2);
+    const endBytes = isUpkeep ? upkeepBytes : hostBytes + Math.min(deadBytes, stepBytes / 2);
     const leftBytes = endBytes - takenBytes;
     // Dead parts of live chunks (`hiddenBytes`) count too: compaction needs free space first.
-    const bySweeps = rateToLast(leftBytes, releasedBytes + hiddenBytes, roundsToLast * roundMs);
+    const bySweeps = rateToLast(leftBytes, deadBytes + hiddenBytes, roundsToLast * roundMs);
     if (!this.mayClean) return bySweeps;
     const unwrittenBytes = this.unwrittenBytes() - queuedBytes;
     return Math.min(bySweeps, rateToLast(unwrittenBytes, this.cleaningBandBytes(), cleaningMs));
   }
 
   #usedBytes(): number {
-    const { releasedBytes, hiddenBytes } = this.garbage();
-    return Math.max(0, this.storedBytes() - releasedBytes - hiddenBytes);
+    const { deadBytes, hiddenBytes } = this.garbage();
+    return Math.max(0, this.storedBytes() - deadBytes - hiddenBytes);
   }
 
   /** True if the log has no space for chunks, and none is about to be reclaimed. */
@@ -230,7 +230,7 @@ export class SpaceGauge {
     const borrowedBytes = this.#isFull ? 0 : segments.table.segmentBytes;
     if (segments.isDiskFull && unwrittenBytes < -borrowedBytes) return true;
     if (segments.table.slots.spareBytes >= segments.table.segmentBytes) return false;
-    return !this.mayClean && this.garbage().releasedBytes < stepBytes / 2;
+    return !this.mayClean && this.garbage().deadBytes < stepBytes / 2;
   }
 }
 

@@ -9,7 +9,7 @@ const rested: GarbageView = {
   gcEpoch: 7,
   marked: 7,
   maySweep: true,
-  releasedBytes: 0,
+  unreleasedBytes: 0,
   capacityBytes: 64_000,
   headroomBytes: 60_000,
   isShort: false,
@@ -33,29 +33,29 @@ test("a brick requests GC once after it starts, and not again while idle", () =>
 
 test("a brick requests GC when it has much garbage, or has had any for a long time", () => {
   const demand = settled();
-  assert.equal(demand.update({ ...later, releasedBytes: 999 }), undefined);
-  assert.deepEqual(demand.update({ ...later, releasedBytes: 1000 }), {
+  assert.equal(demand.update({ ...later, unreleasedBytes: 999 }), undefined);
+  assert.deepEqual(demand.update({ ...later, unreleasedBytes: 1000 }), {
     wantedEpoch: 11,
     urgent: false,
   });
   const secondDemand = settled();
   const nowMs = gcOptionsDefault.idleMs;
-  assert.equal(secondDemand.update({ ...later, releasedBytes: 1, nowMs: nowMs - 1 }), undefined);
-  assert.equal(secondDemand.update({ ...later, releasedBytes: 1, nowMs })?.wantedEpoch, 11);
+  assert.equal(secondDemand.update({ ...later, unreleasedBytes: 1, nowMs: nowMs - 1 }), undefined);
+  assert.equal(secondDemand.update({ ...later, unreleasedBytes: 1, nowMs })?.wantedEpoch, 11);
 });
 
 test("any amount of garbage makes GC urgent while hosts wait for space", () => {
   const demand = settled();
   assert.equal(demand.update({ ...later, isShort: true }), undefined);
-  const short = { ...later, releasedBytes: 1, isShort: true };
+  const short = { ...later, unreleasedBytes: 1, isShort: true };
   assert.deepEqual(demand.update(short), { wantedEpoch: 11, urgent: true });
 });
 
 test("a nearly full brick requests GC for less garbage, but not for every write", () => {
   const demand = settled();
   const tight = { ...later, headroomBytes: 800 };
-  assert.equal(demand.update({ ...tight, releasedBytes: 99 }), undefined);
-  assert.deepEqual(demand.update({ ...tight, releasedBytes: 100 }), {
+  assert.equal(demand.update({ ...tight, unreleasedBytes: 99 }), undefined);
+  assert.deepEqual(demand.update({ ...tight, unreleasedBytes: 100 }), {
     wantedEpoch: 11,
     urgent: false,
   });
@@ -73,38 +73,38 @@ test("expired snapshots are collected at once if space is tight, else within an 
 
 test("a brick requests no more GC marking until it has swept, unless hosts are waiting", () => {
   const demand = settled();
-  assert.equal(demand.update({ ...later, releasedBytes: 1000 })?.wantedEpoch, 11);
-  const next = { ...later, gcEpoch: 11, marked: 11, releasedBytes: 9000 };
+  assert.equal(demand.update({ ...later, unreleasedBytes: 1000 })?.wantedEpoch, 11);
+  const next = { ...later, gcEpoch: 11, marked: 11, unreleasedBytes: 9000 };
   assert.equal(demand.update(next), undefined);
   assert.equal(demand.update({ ...next, isShort: true })?.wantedEpoch, 13);
 });
 
 test("a brick with enough garbage joins a GC cycle that another brick requested", () => {
   const begun = { ...later, gcEpoch: 10, marked: 9 };
-  assert.equal(settled().update({ ...begun, releasedBytes: 499 }), undefined);
+  assert.equal(settled().update({ ...begun, unreleasedBytes: 499 }), undefined);
   const demand = settled();
-  assert.equal(demand.update({ ...begun, releasedBytes: 500 })?.wantedEpoch, 11);
+  assert.equal(demand.update({ ...begun, unreleasedBytes: 500 })?.wantedEpoch, 11);
   const next = { ...begun, gcEpoch: 11, marked: 10 };
-  assert.equal(demand.update({ ...next, releasedBytes: 1500 }), undefined);
+  assert.equal(demand.update({ ...next, unreleasedBytes: 1500 }), undefined);
 });
 
 test("a brick joins a new GC cycle even while it is still sweeping for the last one", () => {
   const demand = settled();
-  demand.update({ ...later, releasedBytes: 1000 });
+  demand.update({ ...later, unreleasedBytes: 1000 });
   const begun = { ...later, gcEpoch: 12, marked: 11 };
-  assert.equal(demand.update({ ...begun, releasedBytes: 1499 }), undefined);
+  assert.equal(demand.update({ ...begun, unreleasedBytes: 1499 }), undefined);
   const secondDemand = settled();
-  secondDemand.update({ ...later, releasedBytes: 1000 });
-  assert.equal(secondDemand.update({ ...begun, releasedBytes: 1500 })?.wantedEpoch, 13);
+  secondDemand.update({ ...later, unreleasedBytes: 1000 });
+  assert.equal(secondDemand.update({ ...begun, unreleasedBytes: 1500 })?.wantedEpoch, 13);
   // The GC cycle that the brick joined needs another sweep after the current one.
   secondDemand.noteSwept(11);
-  const next = { ...begun, gcEpoch: 13, marked: 12, releasedBytes: 2500 };
+  const next = { ...begun, gcEpoch: 13, marked: 12, unreleasedBytes: 2500 };
   assert.equal(secondDemand.update(next), undefined);
 });
 
 test("a brick sweeps once for all the GC epochs it requested, unless space is short", () => {
   const demand = settled();
-  demand.update({ ...later, releasedBytes: 1000 });
+  demand.update({ ...later, unreleasedBytes: 1000 });
   assert.equal(demand.isSweepDue(10, false), false);
   assert.equal(demand.isSweepDue(10, true), true);
   assert.equal(demand.isSweepDue(11, false), true);
@@ -139,9 +139,9 @@ test("the GC sweep for a deleted volume does not wait for GC epochs requested la
   assert.deepEqual(demand.update(begun), { wantedEpoch: 12, urgent: true });
   assert.equal(demand.isSweepDue(11, false), false);
   // The GC mark phase removes the deleted volume from the map, which makes its data garbage.
-  const next = { ...begun, gcEpoch: 11, marked: 11, releasedBytes: 16_000 };
+  const next = { ...begun, gcEpoch: 11, marked: 11, unreleasedBytes: 16_000 };
   assert.equal(demand.update(next)?.wantedEpoch, 12);
-  const waited = { ...next, nowMs: gcOptionsDefault.idleMs, releasedBytes: 16_001 };
+  const waited = { ...next, nowMs: gcOptionsDefault.idleMs, unreleasedBytes: 16_001 };
   assert.equal(demand.update(waited)?.wantedEpoch, 13);
   const reached = { ...waited, gcEpoch: 12, marked: 12 };
   assert.deepEqual(demand.update(reached), { wantedEpoch: 13, urgent: false });
@@ -158,7 +158,7 @@ test("a brick whose releases free all it knows of asks for a round once a day", 
 
 test("a brick that ignores releases asks for rounds, urgently if garbage piles up", () => {
   const demand = settled();
-  const withGarbage = (releasedBytes: number) =>
-    demand.update({ ...later, ignoresReleases: true, releasedBytes });
+  const withGarbage = (unreleasedBytes: number) =>
+    demand.update({ ...later, ignoresReleases: true, unreleasedBytes });
   assert.deepEqual([withGarbage(0)?.urgent, withGarbage(2000)?.urgent], [false, true]);
 });

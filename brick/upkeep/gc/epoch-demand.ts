@@ -22,7 +22,7 @@ export interface GarbageView {
   /** Whether the current marks allow this brick to sweep. */
   readonly maySweep: boolean;
   /** The garbage that was left to sweeps since this brick started. */
-  readonly releasedBytes: number;
+  readonly unreleasedBytes: number;
   /** True until a sweep has shown the brick which of its chunks are shared. */
   readonly ignoresReleases: boolean;
   readonly capacityBytes: number;
@@ -40,8 +40,8 @@ export class EpochDemand {
   readonly #options: GcOptions;
   /** The newest epoch that this brick needs. Null before the first update. */
   #wantedEpoch: number | null = null;
-  /** The value of `GarbageView.releasedBytes` when this brick last requested GC. */
-  #releasedBytes = 0;
+  /** The value of `GarbageView.unreleasedBytes` when this brick last requested GC. */
+  #unreleasedBytes = 0;
   /** The GC epoch at the last update. */
   #seenEpoch = 0;
   /** Bytes of garbage for which GC was requested, and which no sweep has freed yet. */
@@ -108,18 +108,18 @@ export class EpochDemand {
 
   /** The epoch to request from the leader, or undefined if there is too little garbage. */
   update(view: GarbageView): { wantedEpoch: number; urgent: boolean } | undefined {
-    const { gcEpoch, marked, releasedBytes, nowMs, capacityBytes, headroomBytes, isShort } = view;
-    const released = releasedBytes - this.#releasedBytes;
-    const isAny = released > 0 || this.#hasExpired || this.#hasLeftovers;
+    const { gcEpoch, marked, unreleasedBytes, nowMs, capacityBytes, headroomBytes, isShort } = view;
+    const newBytes = unreleasedBytes - this.#unreleasedBytes;
+    const isAny = newBytes > 0 || this.#hasExpired || this.#hasLeftovers;
     const waitMs = (isAny ? 1 : uncountedWaits) * this.#options.idleMs;
     const isOverdue = (isAny || this.#hasChanges) && nowMs - this.#askedMs >= waitMs;
     // Each collection visits all live data, so it is cheaper to let garbage accumulate.
     const worthBytes = Math.min(
-      this.#options.releasedShare * capacityBytes,
+      this.#options.garbageShare * capacityBytes,
       headroomShare * Math.max(1, headroomBytes),
     );
-    const isWorthIt = (share: number) => released >= share * worthBytes;
-    const isPilingUp = view.ignoresReleases && this.#waitingBytes + released > worthBytes;
+    const isWorthIt = (share: number) => newBytes >= share * worthBytes;
+    const isPilingUp = view.ignoresReleases && this.#waitingBytes + newBytes > worthBytes;
     const urgent = isShort || isPilingUp || this.#hurriedTo > gcEpoch;
     const isTight = headroomBytes < tightShare * capacityBytes;
     // After a restart, the amount of older garbage is unknown, so collect once.
@@ -139,9 +139,9 @@ export class EpochDemand {
     if (isFirst || joins || more || isOverdue) {
       const isSweeping = this.#isSweepPending() && marked >= this.#wantedEpoch!;
       this.#want(joins && !isFirst ? gcEpoch - 1 : gcEpoch);
-      this.#waitingBytes += released;
-      if (isSweeping) this.#afterSweepBytes += released;
-      this.#releasedBytes = releasedBytes;
+      this.#waitingBytes += newBytes;
+      if (isSweeping) this.#afterSweepBytes += newBytes;
+      this.#unreleasedBytes = unreleasedBytes;
       this.#askedMs = nowMs;
       this.#hasExpired = false;
       this.#hasLeftovers = false;

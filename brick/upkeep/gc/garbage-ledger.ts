@@ -7,7 +7,7 @@ export const roundMsMin = 750;
 /** A brick's cumulative garbage counters since it started, in bytes. */
 export interface GarbageTotals {
   /** Bytes that may have become garbage on the brick, and that no release has freed. */
-  readonly releasedBytes: number;
+  readonly unreleasedBytes: number;
   readonly sweptBytes: number;
 }
 
@@ -25,7 +25,7 @@ export class GarbageLedger {
   /** The part of the unswept bytes that snapshots or clones may still read. */
   #historyBytes = 0;
   /** For each recent GC epoch, the total of overwritten and unmapped bytes when it began. */
-  readonly #releasedBefore = new Map<number, number>();
+  readonly #unreleasedBefore = new Map<number, number>();
   #epoch = 0;
   /** When the current epoch began, or null once its marking has finished. */
   #markingSinceMs: number | null = null;
@@ -36,9 +36,9 @@ export class GarbageLedger {
     if (gcEpoch > this.#epoch) {
       this.#epoch = gcEpoch;
       this.#markingSinceMs = nowMs;
-      this.#releasedBefore.set(gcEpoch, totals.releasedBytes);
-      for (const epoch of this.#releasedBefore.keys()) {
-        if (epoch < gcEpoch - 4 * epochsToWait) this.#releasedBefore.delete(epoch);
+      this.#unreleasedBefore.set(gcEpoch, totals.unreleasedBytes);
+      for (const epoch of this.#unreleasedBefore.keys()) {
+        if (epoch < gcEpoch - 4 * epochsToWait) this.#unreleasedBefore.delete(epoch);
       }
     }
     if (gc.marked < gcEpoch || this.#markingSinceMs === null) return;
@@ -48,8 +48,8 @@ export class GarbageLedger {
 
   /** Records a completed sweep that used the marks of epoch `marked`. */
   noteSwept(marked: number, totals: GarbageTotals, sweepMs: number): void {
-    const foundBytes = totals.releasedBytes - this.unsweptBytes(totals);
-    const dueBytes = this.#releasedBefore.get(marked - epochsToWait + 1) ?? 0;
+    const foundBytes = totals.unreleasedBytes - this.unsweptBytes(totals);
+    const dueBytes = this.#unreleasedBefore.get(marked - epochsToWait + 1) ?? 0;
     this.#settledBytes = Math.max(foundBytes, dueBytes);
     this.lastSweptBytes = totals.sweptBytes - this.#sweptBytes;
     this.#sweptBytes = totals.sweptBytes;
@@ -64,8 +64,8 @@ export class GarbageLedger {
     if (moreBytes < 0) this.#settledBytes -= moreBytes;
   }
 
-  unsweptBytes({ releasedBytes, sweptBytes }: GarbageTotals): number {
-    return Math.max(0, releasedBytes - this.#settledBytes - (sweptBytes - this.#sweptBytes));
+  unsweptBytes({ unreleasedBytes, sweptBytes }: GarbageTotals): number {
+    return Math.max(0, unreleasedBytes - this.#settledBytes - (sweptBytes - this.#sweptBytes));
   }
 
   /** The duration of a GC round: the longer of marking and sweeping, which overlap. */

@@ -2,7 +2,7 @@ import { MiB } from "../../sizes.ts";
 
 export interface GcOptions {
   /** A brick requests GC epochs once this fraction of its capacity is overwritten or unmapped. */
-  readonly releasedShare: number;
+  readonly garbageShare: number;
   /** A brick requests GC for any amount of garbage this long after its last request. */
   readonly idleMs: number;
   /** The segment cleaner's read rate limit on a brick at rest. */
@@ -16,7 +16,7 @@ export interface GcOptions {
 }
 
 export const gcOptionsDefault: GcOptions = {
-  releasedShare: 1 / 64,
+  garbageShare: 1 / 64,
   idleMs: 3_600_000,
   cleaningBytesPerSecond: 32 * MiB,
   cleaningUrgentBytesPerSecond: 256 * MiB,

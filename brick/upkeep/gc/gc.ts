@@ -175,7 +175,7 @@ export class Gc {
     store.marks.mayKeep = mayKeepMarks(state, self, store.superblock.boot);
     const own = brickOf(state, self);
     if (own?.pressure && own.boot < store.superblock.boot)
-      this.#inheritedBytes = own.pressure.releasedBytes;
+      this.#inheritedBytes = own.pressure.deadBytes;
     this.#ledger.onState(state, this.#totals(), this.#nowMs());
     const release = this.#seen && releaseBetween(this.#seen, state);
     const isNewPass = this.#seen === null || markPassOf(this.#seen) !== markPassOf(state);
@@ -209,7 +209,7 @@ export class Gc {
       gcEpoch: state.gcEpoch,
       marked: state.gc.marked,
       maySweep,
-      releasedBytes: store.counters.unreleasedBytes,
+      unreleasedBytes: store.counters.unreleasedBytes,
       ignoresReleases: this.#ignoresReleases(),
       capacityBytes: store.space().capacityBytes,
       headroomBytes: store.gauge.headroomBytes(),
@@ -249,7 +249,7 @@ export class Gc {
   #totals(): GarbageTotals {
     const { unreleasedBytes, sweptBytes } = this.#deps.store.counters;
     return {
-      releasedBytes: this.#inheritedBytes + unreleasedBytes,
+      unreleasedBytes: this.#inheritedBytes + unreleasedBytes,
       sweptBytes,
     };
   }
@@ -263,7 +263,7 @@ export class Gc {
     const storedBytes = this.#deps.store.gauge.storedBytes();
     return {
       storedBytes,
-      releasedBytes: Math.min(storedBytes, this.#ledger.unsweptBytes(this.#totals())),
+      deadBytes: Math.min(storedBytes, this.#ledger.unsweptBytes(this.#totals())),
       hiddenBytes: this.#deps.compactor.totals.hiddenBytes,
     };
   }
@@ -274,13 +274,11 @@ export class Gc {
     const own = this.#ownGarbage();
     const hidden = hiddenShareOf(this.#deps.state(), this.#deps.self, own);
     const hiddenBytes = this.#stall.isStalled ? 0 : Math.round(hidden * own.storedBytes);
-    const releasedBytes = own.releasedBytes + this.#released.recentBytes(nowMs);
+    const deadBytes = own.deadBytes + this.#released.recentBytes(nowMs);
     // Only the garbage that no release frees has to wait for a round.
-    const sweptShare = this.#ignoresReleases()
-      ? 1
-      : own.releasedBytes / (releasedBytes + hiddenBytes + 1);
+    const sweptShare = this.#ignoresReleases() ? 1 : own.deadBytes / (deadBytes + hiddenBytes + 1);
     const roundMs = Math.max(roundMsMin, sweptShare * this.#ledger.roundMs(nowMs));
-    return { releasedBytes, hiddenBytes, roundMs };
+    return { deadBytes, hiddenBytes, roundMs };
   }
 
   /** The gauge asks several times for each put, so an estimate is reused for up to 1 ms. */
@@ -327,7 +325,7 @@ export class Gc {
       (brick) => isReachable(brick) && (brick.pressure?.throttled || brick.pressure?.reclaiming),
     );
     if (isAwaited) return 1;
-    return Math.min(1, this.#ownGarbage().releasedBytes / Math.max(1, gauge.headroomBytes()));
+    return Math.min(1, this.#ownGarbage().deadBytes / Math.max(1, gauge.headroomBytes()));
   }
 
   #serve(): void {

@@ -69,7 +69,7 @@ export const brickFacts = {
 export const spacePressure = z.object({
   reserveBytes: counter,
   storedBytes: counter,
-  releasedBytes: counter,
+  deadBytes: counter,
   hiddenBytes: counter,
   debtBytes: counter.optional(),
   lastSweptBytes: counter,

@@ -401,7 +401,7 @@ export class SimBricks {
     if (gcEveryMs === undefined) return { timing };
     return {
       timing: { gcEveryMs, gcUrgentEveryMs: gcEveryMs, ...timing },
-      gcOptions: { releasedShare: 0, idleMs: 0, markPageRecords: 16, sweepStepChunks: 32 },
+      gcOptions: { garbageShare: 0, idleMs: 0, markPageRecords: 16, sweepStepChunks: 32 },
     };
   }
 

@@ -245,7 +245,7 @@ test("a brick learns how much it missed while it was down", async () => {
   cluster.isolate(away);
   await cluster.until(() => cluster.isDown(away));
   await disk.write(0, MiB, { retry: true });
-  const garbageBytes = () => cluster.node(away).gc.pressure().releasedBytes;
+  const garbageBytes = () => cluster.node(away).gc.pressure().deadBytes;
   await cluster.run(1000);
   cluster.heal();
   await cluster.until(() => garbageBytes() > 0);
