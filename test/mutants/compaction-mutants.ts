@@ -9,6 +9,13 @@ const shared = "chunks that a copy shares are no debt until its source is gone";
 export const compactionMutants: readonly Mutant[] = [
   ...inFile("test/sim/upkeep/compaction-budget.test.ts", [
     {
+      name: "compaction: copies of shared chunks may take the reserve",
+      file: "brick/upkeep/rewrite/compaction-plan.ts",
+      text: "takesNew(brick) && slackBytesOf(brick) > 0",
+      instead: "true",
+      scenario: "copies of a chunk that many grains share stay out of the reserve",
+    },
+    {
       name: "compaction: debt has no budget",
       file: compactor,
       text: "excess > 1 && debtBytes > 0",

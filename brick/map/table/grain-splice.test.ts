@@ -13,7 +13,7 @@ import {
   rehintOverlay,
   unmapSectors,
 } from "./grain.ts";
-import { mappedInRecord, overwriteRecord, withOp } from "./grain-splice.ts";
+import { debtOfRecord, mappedInRecord, overwriteRecord, withOp } from "./grain-splice.ts";
 
 const range = fc
   .record({ firstSector: fc.nat(127), length: fc.integer({ min: 1, max: 128 }) })
@@ -79,4 +79,15 @@ test("applying a log entry that is older than the map record is refused", () => 
   };
   const record = overwriteRecord(undefined, { op: 5, generation: 1 }, extent);
   assert.throws(() => overwriteRecord(record, { op: 4, generation: 1 }, extent), /older/);
+});
+
+test("the debt of a record tells chunks apart by their whole keys", () => {
+  let record: Buffer | undefined;
+  for (const [op, firstSector] of [0, 8].entries()) {
+    const sectorCount = 128 - firstSector;
+    const chunk = { chunkSector: 0, chunkSectors: sectorCount, holders: [1, 2], owner: noOwner };
+    const extent = { firstSector, sectorCount, ...chunk, key: Buffer.alloc(32, 7).fill(op, 0, 1) };
+    record = overwriteRecord(record, { op: op + 1, generation: 0 }, extent);
+  }
+  assert.equal(debtOfRecord(record).hiddenBytes, 2 * 120 * 512);
 });

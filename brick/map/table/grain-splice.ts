@@ -44,7 +44,7 @@ export interface Debt {
 
 /** Estimates a grain's debt as if nothing but this record read its chunks. */
 export function debtOfRecord(record: Buffer | undefined): Debt {
-  // Four bytes of the key distinguish a grain's few chunks well enough for an estimate.
+  // A chunk goes by the offset of its first extent.
   const chunks: number[] = [];
   const read: number[] = [];
   let [stored, mapped, most, copies] = [0, 0, 0, 0];
@@ -52,7 +52,7 @@ export function debtOfRecord(record: Buffer | undefined): Debt {
     const holderCount = holderCountAt(record, at);
     if (holderCount === 0) continue;
     copies = Math.min(copies || holderCount, holderCount);
-    const chunk = record.readInt32BE(at + extentBytes - 4);
+    const chunk = findChunk(record, record, at);
     let nth = chunks.indexOf(chunk);
     if (nth < 0) {
       nth = chunks.push(chunk) - 1;

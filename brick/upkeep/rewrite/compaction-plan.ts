@@ -1,12 +1,15 @@
 import { chunkSharedMessage, hasKeysMax } from "../../chunk/chunk-messages.ts";
 import {
+  type BrickRecord,
   brickOf,
   type ClusterState,
   isReachable,
   keptVolumes,
 } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
+import { takesNew } from "../../cluster/placement/placement.ts";
 import { copiesNeeded, type Redundancy, stays } from "../../cluster/placement/redundancy.ts";
+import { slackBytesOf } from "../../cluster/space-pressure.ts";
 import { isAsWritten } from "../../map/table/grain.ts";
 import type { Debt } from "../../map/table/grain-splice.ts";
 import { partsOf } from "../../map/table/stored-parts.ts";
@@ -45,6 +48,8 @@ export interface CompactionPlan extends Pack {
   readonly heldBytes: number;
   /** What the plan frees on the bricks that are up. It is negative if it takes space there. */
   readonly freedBytes: number;
+  /** It frees nothing unless other grains let go of shared chunks too, which they may never do. */
+  readonly takesSpace: boolean;
 }
 
 export function planCompaction(
@@ -61,9 +66,10 @@ export function planCompaction(
   const isListed = (brick: BrickNumber) => brick !== 0;
   const gainOf = (source: Source) =>
     heldOn([source], isListed) - copies * logBytesOf([{ sectorCount: readSectorsOf(source) }]);
+  const sharedShareMax = sharing.size > 0 && hasSlackFor(state, copies) ? sharedReadShareMax : 0;
   const mayMove = (source: Source) => {
     const isKept =
-      sharing.has(source) && readSectorsOf(source) > sharedReadShareMax * source.chunkSectors;
+      sharing.has(source) && readSectorsOf(source) > sharedShareMax * source.chunkSectors;
     // Coded and compressed chunks grow back into plain copies.
     return !isKept && (isAsWritten(source) || gainOf(source) > 0);
   };
@@ -83,7 +89,19 @@ export function planCompaction(
   const bytes = Math.max(gainBytes, hiddenBytes, copies * pack.scatteredSectors * sectorBytes);
   const upBytes = heldOn(pack.sources, (brick) => isReachable(brickOf(state, brick)));
   const debt = { bytes, hiddenBytes: Math.max(0, hiddenBytes) };
-  return { ...pack, debt, heldBytes, freedBytes: gainBytes > 0 ? upBytes - takenBytes : 0 };
+  const freedBytes = gainBytes > 0 ? upBytes - takenBytes : 0;
+  const shared = pack.sources.filter((source) => sharing.has(source));
+  const takesSpace = shared.length > 0 && heldBytes - heldOn(shared, isListed) < takenBytes;
+  return { ...pack, debt, heldBytes, freedBytes, takesSpace };
+}
+
+/**
+ * Whether enough bricks can store a copy outside their reserve. Their free space would not tell: it
+ * includes hidden bytes, and their estimate does not know what is shared.
+ */
+export function hasSlackFor(state: ClusterState, copies: number): boolean {
+  const hasSlack = (brick: BrickRecord) => takesNew(brick) && slackBytesOf(brick) > 0;
+  return Object.values(state.bricks).filter(hasSlack).length >= copies;
 }
 
 /** What a rewrite can store while bricks are down. Repair and pinned copies add the rest later. */

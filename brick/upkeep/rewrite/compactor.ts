@@ -20,6 +20,7 @@ import {
   areReleasable,
   askSharing,
   type CompactionPlan,
+  hasSlackFor,
   isDegraded,
   obeysReleases,
   planCompaction,
@@ -141,7 +142,7 @@ export class Compactor {
     const ready = Object.values(state.bricks).map(
       ({ number, status }) => obeysReleases(state, number) || status,
     );
-    const space = [cluster.isShort, cluster.areWritesThrottled];
+    const space = [cluster.isShort, cluster.areWritesThrottled, hasSlackFor(state, 2)];
     const news = `${this.#deps.sweptEpoch()} ${space} ${this.#deps.isRepairing()} ${ready}`;
     const need = {
       isPressed: excess > 1 && debtBytes > 0,
@@ -328,7 +329,11 @@ export class Compactor {
     const { share } = this.#deps;
     const isIdle =
       share.quietMs() >= quietMsMin || this.#nowMs() - walk.changedMs >= unwrittenMsMin;
-    if (mode === "review" ? !isIdle : this.totals.excess < excessMin) {
+    // The slack may have gone since the page was planned.
+    const lacksSlack = batch.some(
+      ({ plan, copies }) => plan.takesSpace && !hasSlackFor(this.#deps.state(), copies),
+    );
+    if (lacksSlack || (mode === "review" ? !isIdle : this.totals.excess < excessMin)) {
       walk.pass.isPutOff = true;
       return;
     }

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { grainState } from "../../../brick/cluster/snapshot-source.ts";
-import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
+import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { type SimCluster, volumeName } from "../sim-cluster.ts";
 import { startSmall } from "../testing/filling-host.ts";
@@ -163,3 +164,31 @@ for (const step of ["chunkShared", "chunkPuts", "mapReplica", "chunkRelease"] as
     await host.verify();
   });
 }
+
+test("copies of a chunk that many grains share stay out of the reserve", async () => {
+  const { cluster, host } = await startSmall();
+  const other = await (await cluster.volume("other", { sizeBytes: 64 * MiB })).open(1);
+  const offsets = Array.from({ length: 512 }, (_, grain) => grain * grainBytes);
+  const same = new Prng(1).fill(Buffer.alloc(grainBytes));
+  for (const at of offsets) assert.ok((await host.complete(other.write(at, [same]))).ok);
+  await host.overfill();
+  // Each grain keeps less than a third of the chunk, and no two keep the same sectors.
+  for (const [grain, at] of offsets.entries()) {
+    const [first, hole] = [1 + (grain % 64), 1 + Math.floor(grain / 64)];
+    for (const [from, to] of [
+      [0, first],
+      [first + hole, first + hole + 1],
+      [first + 43, sectorsPerGrain],
+    ] as const) {
+      const unmapping = other.unmap(at + from * sectorBytes, (to - from) * sectorBytes);
+      assert.ok((await host.complete(unmapping)).ok);
+    }
+  }
+  await cluster.run(10_000);
+  for (const { store } of cluster.nodes.values()) {
+    const { newBytes, stepBytes } = store.gauge.limits();
+    assert.ok(store.space().usedBytes < newBytes + stepBytes / 2);
+  }
+  await host.overwrite(16 * blocksPerGrain, blocksPerGrain);
+  await host.verify();
+});
