@@ -5,8 +5,8 @@ import { readUint64, writeUint64 } from "../memory/uint64.ts";
 
 /**
  * The log on disk. A commit writes one batch: a header, records, and zeros up to a multiple of
- * 4 KiB. Numbers are big-endian. Every checksum is a CRC-32 that starts from the brick's salt, so
- * that a copy of another brick's log, stored here as user data, is never taken for our own.
+ * 4 KiB. Numbers are big-endian. Every checksum is a CRC-32 that starts from the brick's salt. That
+ * is random and secret, so a host cannot store data that a replay takes for a batch.
  *
  * Batch header, version 1, 64 bytes, at a multiple of 4096 in its segment:
  *
@@ -24,7 +24,8 @@ import { readUint64, writeUint64 } from "../memory/uint64.ts";
  *   36  record count[4]
  *   40  byte length[4]             header and records, without the zeros at the end
  *   44  checksum of all record headers of the batch[4]
- *   48  zero[12]
+ *   48  salt[4]                    only for a rescue that has no superblock
+ *   52  zero[8]
  *   60  checksum of bytes 0 to 59[4]
  *
  * Record header, version 1, 112 bytes, at a multiple of 8 in its batch, followed by the body and
@@ -98,9 +99,11 @@ export interface RecordHeader {
   chunk: RecordChunk | null;
 }
 
-/** The start value of all checksums in a brick's log. */
-export function logSalt(uuid: string): number {
-  return crc32(Buffer.from(uuid, "hex"));
+/** The salt of the batch in a segment's first page, or null. Other pages may hold hosts' data. */
+export function saltOfFirstPage(page: Buffer): number | null {
+  if (page.length < batchHeaderBytes) return null;
+  const salt = page.readUInt32BE(48);
+  return decodeBatchHeader(page, 0, salt) === null ? null : salt;
 }
 
 export function alignUp(bytes: number, alignBytes: number): number {
@@ -128,7 +131,8 @@ export function encodeBatchHeader(header: BatchHeader, out: Buffer, salt: number
   at = out.writeUInt32BE(header.previousChecksum, at);
   at = out.writeUInt32BE(header.recordCount, at);
   at = out.writeUInt32BE(header.lengthBytes, at);
-  at = out.writeUInt32BE(header.recordsChecksum, at) + 12;
+  at = out.writeUInt32BE(header.recordsChecksum, at);
+  at = out.writeUInt32BE(salt, at) + 8;
   const checksum = crc32(out.subarray(0, at), salt);
   at = out.writeUInt32BE(checksum, at);
   assert(at === batchHeaderBytes);

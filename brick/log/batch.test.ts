@@ -8,12 +8,11 @@ import {
   decodeRecordHeader,
   encodeBatchHeader,
   encodeRecordHeader,
-  logSalt,
   recordHeaderBytes,
   recordType,
 } from "./batch-format.ts";
 
-const salt = logSalt("ab".repeat(16));
+const salt = 0x79802302;
 
 const batchHeader = {
   brick: 0x0102,
@@ -34,7 +33,7 @@ test("a batch header encodes to its golden bytes, and decodes only with the righ
   assert.equal(
     bytes.toString("hex"),
     "454e446201000102030405060708090a0b0c10000d0e0f10000000111213141516171819" +
-      "00000003000020001a1b1c1d0000000000000000000000003c5f4e58",
+      "00000003000020001a1b1c1d79802302000000000000000078c150f7",
   );
   assert.deepEqual(decodeBatchHeader(bytes, 0, salt), batchHeader);
   assert.equal(decodeBatchHeader(bytes, 0, salt ^ 1), null);

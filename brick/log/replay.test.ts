@@ -3,11 +3,11 @@ import { test } from "node:test";
 import { DiskError, type DiskFile } from "../platform/platform.ts";
 import { TracePlatform } from "../store/testing/trace-disk.ts";
 import { encodeBatch } from "./batch.ts";
-import { logSalt, recordType } from "./batch-format.ts";
+import { recordType } from "./batch-format.ts";
 import { LogReplay } from "./replay.ts";
 import { SegmentReader } from "./segment-reader.ts";
 
-const salt = logSalt("ab".repeat(16));
+const salt = 0x79802302;
 const segmentBytes = 8 * 4096;
 
 /** A log for tests, built batch by batch in in-memory segment files. */

@@ -1,7 +1,13 @@
 import { isIntact } from "../chunk/fragment.ts";
-import { type RecordChunk, recordType } from "../log/batch-format.ts";
+import {
+  batchHeaderBytes,
+  type RecordChunk,
+  recordType,
+  saltOfFirstPage,
+} from "../log/batch-format.ts";
 import type { RecordLocation } from "../log/log.ts";
 import type { ReplaySinks } from "../log/replay.ts";
+import { logFolder, segmentOfName, segmentPath } from "../log/segment-files.ts";
 import {
   type Disk,
   DiskError,
@@ -256,8 +262,26 @@ async function readSuperblock(disk: Disk, identity: StoreIdentity | null): Promi
     damaged: false,
     recycled: 0,
     slotGeneration: 0,
+    logSalt: await findSalt(disk),
     lineage: noLineage,
   };
+}
+
+/** The salt of the first segment that begins with an intact batch; 0 if none does. */
+async function findSalt(disk: Disk): Promise<number> {
+  for (const name of await disk.list(logFolder)) {
+    const path = segmentPath(segmentOfName(name) ?? 0);
+    if (path !== `${logFolder}/${name}`) continue;
+    try {
+      const file = await disk.open(path);
+      const page = await file.read(0, batchHeaderBytes).finally(() => file.close());
+      const salt = saltOfFirstPage(page);
+      if (salt !== null) return salt;
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+    }
+  }
+  return 0;
 }
 
 /** The checkpoint from which to replay the log; null if it is damaged or stale. */

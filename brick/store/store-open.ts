@@ -5,7 +5,6 @@ import {
   batchAlignBytes,
   batchHeaderChecksum,
   decodeBatchHeader,
-  logSalt,
 } from "../log/batch-format.ts";
 import type { LogBoundary, LogIdentity } from "../log/log.ts";
 import {
@@ -104,6 +103,7 @@ export async function beginBoot(
       damaged: false,
       recycled: 0,
       slotGeneration: 0,
+      logSalt: platform.prng.uint32(),
       lineage: noLineage,
     };
   }
@@ -117,8 +117,8 @@ export async function beginBoot(
 }
 
 export function logIdentity(superblock: Superblock): LogIdentity {
-  const { brick, boot, uuid } = superblock;
-  return { brick, boot, salt: logSalt(uuid) };
+  const { brick, boot, logSalt: salt } = superblock;
+  return { brick, boot, salt };
 }
 
 /** Step 2: reads the last checkpoint, its number, and the recorded state of all segments. */

@@ -15,7 +15,8 @@ const superblock = {
   tornTail: true,
   damaged: false,
   recycled: 0x01_0203_0405,
-  slotGeneration: 0,
+  slotGeneration: 0x11121314,
+  logSalt: 0x21222324,
   lineage: {
     progress: 9,
     termFloor: 0x03e9,
@@ -37,9 +38,12 @@ test("the superblock encodes to its golden bytes and decodes from them", () => {
     bytes.toString("hex", 64, 104),
     "000000000000000900000000000003e90000000200000001a1a2a3a4a5a6a7a80000000000000007",
   );
-  assert.ok(bytes.subarray(104, 508).equals(Buffer.alloc(404)));
+  assert.equal(
+    bytes.toString("hex", 104, 508),
+    `${"00".repeat(368)}1112131421222324${"00".repeat(28)}`,
+  );
   assert.ok(bytes.subarray(512).equals(Buffer.alloc(4096 - 512)));
-  assert.equal(bytes.toString("hex", 508, 512), "923db0ee");
+  assert.equal(bytes.toString("hex", 508, 512), "5256f707");
   assert.deepEqual(decodeSuperblock(bytes), { superblock, writeCount: 0x11_2233_4455 });
 });
 

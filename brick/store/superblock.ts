@@ -8,11 +8,11 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  * A brick's identity and boot number. There are two copies, each in a file of one page. They are
  * written and synced one after the other, the older or damaged one first, so one is always whole.
  *
- * Superblock, version 2, big-endian, 512 bytes (a sector is written whole), then zeros to 4096:
+ * Superblock, version 3, big-endian, 512 bytes (a sector is written whole), then zeros to 4096:
  *
  *   at  field
  *    0  magic[4] = "ENDs"
- *    4  version[1] = 2
+ *    4  version[1] = 3
  *    5  flags[1]             1: the log's tail was torn; 2: records were lost in the middle
  *    6  brick number[2]
  *    8  segment size in bytes[4]
@@ -27,7 +27,8 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  *   84  number of starts[4]  at most 24
  *   88  starts[384]          id[8] progress[8] each, then zeros
  *  472  slot generation[4]
- *  476  zero[32]
+ *  476  salt of the log[4]
+ *  480  zero[28]
  *  508  CRC-32 of bytes 0 to 507[4]
  */
 export interface Superblock {
@@ -43,6 +44,8 @@ export interface Superblock {
   recycled: number;
   /** Rises with each checkpoint that frees slots. An index with less may name reused slots. */
   slotGeneration: number;
+  /** The start value of the log's checksums. It never leaves the brick. */
+  logSalt: number;
   lineage: Lineage;
 }
 
@@ -79,6 +82,7 @@ export function encodeSuperblock(superblock: Superblock, writeCount: number): Bu
     at = writeUint64(out, start.progress, at + out.write(start.id, at, "hex"));
   assert(at === 88 + 16 * starts.length && starts.length <= lineageStartsMax);
   out.writeUInt32BE(superblock.slotGeneration, 472);
+  out.writeUInt32BE(superblock.logSalt, 476);
   at = out.writeUInt32BE(crc32(out.subarray(0, 508)), 508);
   assert(at === superblockBytes);
   return out;
@@ -99,6 +103,7 @@ export function decodeSuperblock(
     damaged: (flags & flagDamaged) !== 0,
     recycled: readUint64(bytes, 56),
     slotGeneration: bytes.readUInt32BE(472),
+    logSalt: bytes.readUInt32BE(476),
     lineage: {
       progress: readUint64(bytes, 64),
       termFloor: readUint64(bytes, 72),

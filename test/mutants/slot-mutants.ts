@@ -97,6 +97,13 @@ export const slotMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/store/slots/slots.test.ts", [
     {
+      name: "slots: the salt of the log follows from the brick's uuid",
+      file: "brick/store/store-open.ts",
+      text: "logSalt: platform.prng.uint32()",
+      instead: "logSalt: Number.parseInt(identity.uuid.slice(0, 8), 16)",
+      scenario: "a rescue without superblocks finds the log's salt, which hosts cannot know",
+    },
+    {
       name: "slots: they take the end of a small file system",
       file: "brick/store/space/space-gauge.ts",
       text: "!isDiskFull && this.reachableBytes()",

@@ -5,6 +5,8 @@ import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { slotBytes } from "../../log/slot-table.ts";
 import { StoppedStore } from "../../rescue/stopped-store.ts";
 import type { Store } from "../store.ts";
+import type { StoreIdentity } from "../store-open.ts";
+import { superblockPaths } from "../superblock.ts";
 import { settle } from "../testing/crash-states.ts";
 import { interceptFiles } from "../testing/slot-recording.ts";
 import { openStore } from "../testing/store-story.ts";
@@ -295,11 +297,32 @@ test("a rescue finds chunks in slots by the index, by their records, or by hashe
   for (const image of [scene.image(), bare]) {
     // The row of the stand-in for the map is no real map record.
     image.kv.delete("\x02\x01");
-    const platform = new TracePlatform(image);
-    const emptyKv = () => new TracePlatform().disk.openKv("");
-    const { disk } = platform;
-    const files = { ...disk, copyKv: disk.openKv, emptyKv, salvageKv: () => assert.fail() };
-    const stopped = await StoppedStore.open(platform, files, null);
+    const stopped = await openStopped(image, null);
     for (const number of [1, 2, 3]) assert.ok(await stopped.read(keyOf(number)), `${number}`);
   }
 });
+
+test("a rescue without superblocks finds the log's salt, which hosts cannot know", async () => {
+  const scene = await Scene.open();
+  const small = Buffer.alloc(512, 1);
+  await new Promise((done) => scene.store.chunks.put(chunkKey(small), small, origin, done));
+  const image = scene.image(new DiskImage());
+  for (const path of superblockPaths) image.names.delete(path);
+  const { clusterId, brick, uuid, logSalt } = scene.store.superblock;
+  const stopped = await openStopped(image, { clusterId, brick, uuid });
+  assert.ok(await stopped.read(chunkKey(small)));
+
+  const twin = new TracePlatform();
+  twin.prng.uint32();
+  const { superblock } = (await openStore(twin)).store;
+  assert.equal(superblock.uuid, uuid);
+  assert.notEqual(superblock.logSalt, logSalt);
+});
+
+function openStopped(image: DiskImage, identity: StoreIdentity | null): Promise<StoppedStore> {
+  const platform = new TracePlatform(image);
+  const emptyKv = () => new TracePlatform().disk.openKv("");
+  const { disk } = platform;
+  const files = { ...disk, copyKv: disk.openKv, emptyKv, salvageKv: () => assert.fail() };
+  return StoppedStore.open(platform, files, identity);
+}
