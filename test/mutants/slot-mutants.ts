@@ -207,7 +207,7 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: a whole MiB shares its run",
       file: "brick/store/slots/slot-writer.ts",
-      text: "if (fillsRun(queue, at))",
+      text: "if (isRun)",
       instead: "if (false)",
       scenario: "a volume that is overwritten in MiB blocks keeps one disk write and read for each",
     },
