@@ -18,6 +18,9 @@ test("an idle process collects its garbage, a busy one does not", async (t) => {
   // On a loaded machine, a process that waits for the processor would count as busy.
   t.mock.method(performance, "eventLoopUtilization", () => ({ utilization: 0 }));
   await delay(1);
+  t.mock.timers.tick((idleLooksToTrim - 1) * lookEveryMs);
+  assert.equal(isThere(left), true, "a short pause does not count");
+  await delay(1);
   t.mock.timers.tick(lookEveryMs);
   assert.equal(isThere(left), false);
 });

@@ -6,15 +6,15 @@ import { trimHeap } from "../../../brick/platform/linux/c-library-io.ts";
 /**
  * An idle process returns unused memory to the system. V8 alone would keep garbage until it needs
  * the space; collecting it makes a started brick 35 MiB smaller. malloc would keep fragmented free
- * memory, up to half of its total. That is released only after a longer idle time, because using it
- * again costs page faults.
+ * memory, up to half of its total. A short pause between two bursts must not count: the collection
+ * discards optimized code, and using the memory again costs page faults.
  */
 
 export const lookEveryMs = 5000;
-/** The number of consecutive idle checks before malloc's free memory is released. */
+/** The number of consecutive idle checks before memory is released. */
 export const idleLooksToTrim = 3;
 /** A process counts as idle below this utilization. */
-const idleShareMax = 0.1;
+const idleShareMax = 0.05;
 
 /** Runs V8's GC (about 80 ms) whenever the process becomes idle. Call it after start-up. */
 export function collectWhenIdle(): void {
@@ -25,11 +25,11 @@ export function collectWhenIdle(): void {
   const check = () => {
     const isIdle = performance.eventLoopUtilization(before).utilization <= idleShareMax;
     idleChecks = isIdle ? idleChecks + 1 : 0;
-    if (idleChecks === 1) {
+    if (idleChecks === idleLooksToTrim) {
       dropSpareMemory();
       collect({ type: "major", execution: "sync", flavor: "last-resort" });
+      trimHeap();
     }
-    if (idleChecks === idleLooksToTrim) trimHeap();
     before = performance.eventLoopUtilization();
   };
   setInterval(check, lookEveryMs).unref();
