@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { chunkKey } from "../chunk/key.ts";
+import { blake3 } from "../blake3.ts";
 import { type FormatName, formatVersions } from "../format-versions.ts";
 import { json } from "../rpc/message.ts";
 import { digestOf, zeroHash } from "./digest.ts";
@@ -73,7 +73,7 @@ export const unfinishedFolder = "unfinished/";
  * because a run that was taken over by another brick may publish a second backup.
  */
 export function backupIdStart(snapshotId: string, uuid: string): string {
-  return chunkKey(Buffer.from(snapshotId + uuid)).toString("hex", 0, 12);
+  return blake3(Buffer.from(snapshotId + uuid)).toString("hex", 0, 12);
 }
 
 /** A backup's id, which has 32 hex digits, from its object name. */

@@ -1,4 +1,4 @@
-import { chunkKey } from "../chunk/key.ts";
+import { blake3 } from "../blake3.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { grainState, type SnapshotSource } from "../cluster/snapshot-source.ts";
 import { formatVersions } from "../format-versions.ts";
@@ -373,7 +373,7 @@ class BackupRun {
   async #storePage(page: Buffer): Promise<Entry> {
     const hash = pageHash(page);
     if (isZero({ hash })) return zeroEntry;
-    const whole = chunkKey(page);
+    const whole = blake3(page);
     const known = this.#pages.placeOf(whole) ?? this.#deps.known.page(whole);
     if (known !== undefined && !this.#dead.has("pages", known)) return { hash, place: known };
     const filled = filledBits(page);

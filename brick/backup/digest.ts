@@ -1,4 +1,4 @@
-import { chunkKey } from "../chunk/key.ts";
+import { blake3 } from "../blake3.ts";
 import { sizeText } from "../metrics/size-text.ts";
 import { backedUpBytesMax, grainBytes } from "../sizes.ts";
 import { StoreError } from "./store/backup-store.ts";
@@ -22,14 +22,14 @@ const zeroBlock = Buffer.alloc(grainBytes);
 
 /** The hash of 64 KiB of plaintext. */
 export function blockHash(block: Buffer): Buffer {
-  return block.equals(zeroBlock) ? zeroHash : chunkKey(block);
+  return block.equals(zeroBlock) ? zeroHash : blake3(block);
 }
 
 /** The digest of a volume of this size whose root page has the hash `top`. */
 export function digestOf(sizeBytes: number, top: Buffer): Buffer {
   const size = Buffer.alloc(8);
   size.writeBigUInt64BE(BigInt(sizeBytes));
-  return chunkKey([digestStart, size, top]);
+  return blake3([digestStart, size, top]);
 }
 
 /** Returns why a volume is too large to back up, or null if it is not. */

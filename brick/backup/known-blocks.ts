@@ -1,4 +1,4 @@
-import { chunkKey } from "../chunk/key.ts";
+import { blake3 } from "../blake3.ts";
 import { keyAfter } from "../platform/kv-key.ts";
 import type { Kv, KvChange } from "../platform/platform.ts";
 import type { BackupRecord } from "./backup-record.ts";
@@ -34,7 +34,7 @@ export class KnownBlocks {
   }
 
   #keyed(prefix: string, hash: Buffer): Buffer {
-    return keyOf(prefix, chunkKey([this.#secret, hash]));
+    return keyOf(prefix, blake3([this.#secret, hash]));
   }
 
   block(hash: Buffer): Buffer | undefined {
@@ -187,7 +187,7 @@ function keyOf(prefix: string, name: Buffer): Buffer {
 }
 
 function storedPage({ place }: Entry, page: Buffer): Stored {
-  return { hash: chunkKey(page), place: Buffer.from(place), filled: filledBits(page) };
+  return { hash: blake3(page), place: Buffer.from(place), filled: filledBits(page) };
 }
 
 function entriesOf(page: Buffer): Entry[] {

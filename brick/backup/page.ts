@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import { chunkKey } from "../chunk/key.ts";
+import { blake3 } from "../blake3.ts";
 import { fanOut, hashBytes, zeroHash } from "./digest.ts";
 
 /**
@@ -105,7 +105,7 @@ export function pageOf(entries: readonly Entry[]): Buffer {
 export function pageHash(page: Buffer): Buffer {
   assert(page.length === pageBytes);
   const hashes = page.subarray(0, hashesBytes);
-  return hashes.equals(noHashes) ? zeroHash : chunkKey(hashes);
+  return hashes.equals(noHashes) ? zeroHash : blake3(hashes);
 }
 
 const noHashes = Buffer.alloc(hashesBytes);

@@ -23,12 +23,11 @@ import { noOwner, type Owner, readOwner } from "./owner.ts";
  *                    zero[1], garbage-collection epoch in which the write began[4], owner[8]; then
  *                    the chunk's bytes
  * chunkPut reply:    version[1] = 1, status[1], zero[2]
- * chunkGet request:  version[1] = 1, key count[1], zero[2]; then 32 bytes a key
+ * chunkGet request:  version[1] = 1, key count[1], check[1], zero[1]; then 32 bytes a key
  * chunkGet reply:    version[1] = 1, key count[1], zero[2]; for each key, in the order asked:
  *                    status[1], zero[3], length[4]; then the bytes of the chunks found, in the same
- *                    order. A single chunk has been checked by the holder and is covered by the
- *                    frame's checksum. Of several, the receiver checks each by its key, and asks
- *                    again for any that fails, singly
+ *                    order. The receiver checks each by its key, and asks again for any that
+ *                    fails, singly and with `check`. Only then does the frame's checksum cover it
  * chunkHas request:  version[1] = 1, zero[1], key count[2]; then 32 bytes a key
  * chunkHas reply:    version[1] = 1, zero[1], key count[2]; then one bit a key, highest bit first
  */
@@ -126,9 +125,15 @@ export function decodeChunkPutReply(body: Buffer): PutStatus | null {
   return body[1] as PutStatus;
 }
 
-export function encodeChunkGet(keys: readonly Buffer[]): Buffer[] {
+/** With `check`, the holder verifies a single chunk itself, and so notices if it is damaged. */
+export function encodeChunkGet(keys: readonly Buffer[], check = keys.length === 1): Buffer[] {
   assert(keys.length >= 1 && keys.length <= getKeysMax);
-  return [Buffer.from([version, keys.length, 0, 0]), ...keys];
+  return [Buffer.from([version, keys.length, Number(check), 0]), ...keys];
+}
+
+/** Whether a well-formed chunkGet asks the holder to verify its chunk. */
+export function asksForCheck(body: Buffer): boolean {
+  return body[1] === 1 && body[2] === 1;
 }
 
 export function decodeChunkGet(body: Buffer): Buffer[] | null {

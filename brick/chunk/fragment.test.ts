@@ -79,7 +79,7 @@ test("no fragment has the length of a chunk, and data in whole slices carry the 
       assert.ok(fragments.every(({ length }) => isFragmentLength(length) && length > 512));
     }
     const { chunk, fragments } = cut(65_536, k);
-    assert.deepEqual(fragments[k - 1]!.subarray(-512), outboardOf(chunk));
+    assert.deepEqual(fragments[k - 1]!.subarray(-128), outboardOf(chunk));
   }
 });
 

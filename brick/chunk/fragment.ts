@@ -1,7 +1,16 @@
 import { assert } from "../assert.ts";
+import { blake3 } from "../blake3.ts";
 import { ReedSolomon } from "../codes/reed-solomon.ts";
+import { totalBytes } from "../memory/parts.ts";
 import { KiB, sectorBytes } from "../sizes.ts";
-import { chunkBytesMax, chunkKey, chunkKeyBytes, keyEquals } from "./key.ts";
+import {
+  chunkBytesMax,
+  chunkKey,
+  chunkKeyBytes,
+  keyEquals,
+  newChunkKey,
+  type OutboardKeeper,
+} from "./key.ts";
 import { hashSliceBytes, isSliced, outboardBytes, outboardOf } from "./outboard.ts";
 
 /**
@@ -141,7 +150,7 @@ export function cutChunk(key: Buffer, chunk: Buffer, dataFragments: number, coun
       at += piece.copy(out, at);
       if (outboard !== null && index < dataFragments) at += outboard.copy(out, at);
       assert(at === out.length);
-      chunkKey(out.subarray(keyAt)).copy(out);
+      blake3(out.subarray(keyAt)).copy(out);
       return out;
     },
   );
@@ -162,15 +171,19 @@ function parseFragment(bytes: Buffer): Fragment | null {
 }
 
 /** Whether `bytes` are the undamaged chunk or fragment that has this name. */
-export function isIntact(name: Buffer, bytes: Buffer | readonly Buffer[]): boolean {
+export function isIntact(
+  name: Buffer,
+  bytes: Buffer | readonly Buffer[],
+  keeper: OutboardKeeper | null = null,
+): boolean {
   const isWhole = Buffer.isBuffer(bytes);
-  const lengthBytes = isWhole ? bytes.length : bytes.reduce((sum, part) => sum + part.length, 0);
+  const lengthBytes = totalBytes(bytes);
   const whole = !isFragmentLength(lengthBytes) ? null : isWhole ? bytes : Buffer.concat(bytes);
   const fragment = whole && parseFragment(whole);
-  if (whole === null || fragment === null) return keyEquals(chunkKey(bytes), name);
+  if (whole === null || fragment === null) return keyEquals(newChunkKey(bytes, keeper), name);
   return (
     keyEquals(fragmentName(fragment.key, fragment.dataFragments, fragment.index), name) &&
-    keyEquals(chunkKey(whole.subarray(keyAt)), whole.subarray(0, keyAt))
+    keyEquals(blake3(whole.subarray(keyAt)), whole.subarray(0, keyAt))
   );
 }
 

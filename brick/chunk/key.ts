@@ -1,23 +1,36 @@
-import { Blake3Hasher } from "@napi-rs/blake-hash";
+import { blake3 } from "../blake3.ts";
+import { totalBytes } from "../memory/parts.ts";
+import { isSliced, keyOfOutboard, outboardOf } from "./outboard.ts";
 
 /** A chunk holds whole sectors of one grain. */
 export const chunkBytesMin = 512;
 export const chunkBytesMax = 65_536;
 export const chunkKeyBytes = 32;
 
-/** Shared, because hashing is synchronous and a new hasher costs more than hashing 4 KiB. */
-const hasher = new Blake3Hasher();
+/** A store that keeps outboards, so that the first small read need not hash the whole chunk. */
+export interface OutboardKeeper {
+  /** Takes the outboard of a chunk that is about to be stored here. */
+  expect(key: Buffer, outboard: Buffer): void;
+}
 
 /**
  * A chunk is named by its content, so that equal data is stored once and any copy can be verified.
- * Its key is the BLAKE3-256 hash of its bytes as stored. The digest is taken as hex: parsing text
- * costs less than the external buffer that the native call would allocate.
+ * Its key is the BLAKE3-256 hash of its bytes as stored, or of its outboard if it is large.
  */
 export function chunkKey(bytes: Buffer | readonly Buffer[]): Buffer {
-  hasher.reset();
-  if (Buffer.isBuffer(bytes)) hasher.update(bytes);
-  else for (const part of bytes) hasher.update(part);
-  return Buffer.from(hasher.digest("hex"), "hex");
+  return newChunkKey(bytes, null);
+}
+
+/** Like `chunkKey`, and hands the outboard to the store that will get the chunk. */
+export function newChunkKey(
+  bytes: Buffer | readonly Buffer[],
+  keeper: OutboardKeeper | null,
+): Buffer {
+  if (!isSliced(totalBytes(bytes))) return blake3(bytes);
+  const outboard = outboardOf(bytes);
+  const key = keyOfOutboard(outboard);
+  keeper?.expect(key, outboard);
+  return key;
 }
 
 export function keyEquals(a: Buffer, b: Buffer): boolean {

@@ -12,12 +12,12 @@ import {
 
 const wishes = [
   { key: randomBytes(32), first: 0, count: 1, withOutboard: true },
-  { key: randomBytes(32), first: 15, count: 1, withOutboard: false },
-  { key: randomBytes(32), first: 3, count: 13, withOutboard: false },
+  { key: randomBytes(32), first: 3, count: 1, withOutboard: false },
+  { key: randomBytes(32), first: 1, count: 3, withOutboard: false },
 ];
 
 const results: SliceResult[] = [
-  { status: getStatus.found, outboard: randomBytes(512), bytes: randomBytes(4096) },
+  { status: getStatus.found, outboard: randomBytes(128), bytes: randomBytes(4096) },
   { status: getStatus.absent },
   { status: getStatus.found, outboard: null, bytes: randomBytes(8192) },
   { status: getStatus.io },
@@ -47,7 +47,7 @@ test("malformed slice messages are refused", () => {
     [0, 2],
     [1, 0],
     [1, 65],
-    [36, 16],
+    [36, 4],
     [37, 0],
     [38, 2],
     [39, 1],

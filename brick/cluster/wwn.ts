@@ -1,4 +1,4 @@
-import { chunkKey } from "../chunk/key.ts";
+import { blake3 } from "../blake3.ts";
 
 /** NAA type 6 ("registered extended"), then an unassigned IEEE company id, since END has none. */
 const prefix = "602454e";
@@ -10,6 +10,6 @@ const prefix = "602454e";
  * cluster and the volume's first branch, whose number is never used again.
  */
 export function newWwn(clusterId: string, uuid: string, branch: number): string {
-  const hash = chunkKey(Buffer.from(`endisk wwn 1 ${clusterId} ${uuid} ${branch}`));
+  const hash = blake3(Buffer.from(`endisk wwn 1 ${clusterId} ${uuid} ${branch}`));
   return (prefix + hash.toString("hex")).slice(0, 32);
 }

@@ -183,7 +183,7 @@ export class SlotTable {
   #set({ segment, offsetBytes }: Slot, state: "free" | "held" | "named"): void {
     const found = this.#segments.get(segment)!;
     const [run, bit] = [runOf(offsetBytes), bitOf(offsetBytes)];
-    this.#classOf(found).delete(found);
+    const classBefore = this.#classOf(found);
     this.#countRun(found, run, -1);
     const named = (namedBits(found, run) & ~bit) | (state === "named" ? bit : 0);
     const held = ((found.held.get(run) ?? 0) & ~bit) | (state === "held" ? bit : 0);
@@ -191,6 +191,7 @@ export class SlotTable {
     if (held === 0) found.held.delete(run);
     else found.held.set(run, held);
     this.#countRun(found, run, 1);
+    if (classBefore !== this.#classOf(found)) classBefore.delete(found);
     if (found !== this.#leaving) this.#list(found);
   }
 

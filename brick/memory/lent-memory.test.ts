@@ -53,7 +53,7 @@ test("the pool reuses a returned buffer for a request of about the same length",
   giveBack(first);
   const second = lend(lengthBytes + 50);
   assert.equal(second.length, lengthBytes + 50);
-  assert.equal(second[10], 7, "the same memory");
+  assert.equal(second[lentBytesMin], 7, "the same memory");
   assert.equal(view.length, 0, "which the old view does not see");
   giveBack(second);
 });

@@ -1,3 +1,4 @@
+import koffi from "koffi";
 import { assert } from "../assert.ts";
 import { MiB } from "../sizes.ts";
 
@@ -11,26 +12,42 @@ import { MiB } from "../sizes.ts";
  *
  * Some memory is kept for the next `lend`, because the C library would fragment it and then need
  * new memory for the next large buffer.
+ *
+ * A lent buffer ends at a page boundary. Messages have their chunks at the end, so direct I/O can
+ * write chunks from where they were received.
  */
 
 /** Buffers shorter than this share their memory with others, so they cannot be pooled here. */
 export const lentBytesMin = 64 * 1024;
+
+/** Direct I/O needs offsets, lengths and memory addresses that are multiples of this. */
+export const pageBytes = 4096;
+/** Each size of memory has this much more, for its alignment and for the header of a message. */
+const slackBytes = 2 * pageBytes;
 
 const spareBytesMax = 8 * MiB;
 /** Spare memory by length, the least recently used length first. */
 const spare = new Map<number, ArrayBuffer[]>();
 let spareBytes = 0;
 
-/** The results of `lentPart`. */
+/** The results of `lend` and `lentPart`. */
 const owningParts = new WeakSet<Buffer>();
 
 /** Takes an uninitialized buffer of `lengthBytes` from the pool, or allocates one. */
 export function lend(lengthBytes: number): Buffer {
   const memoryBytes = memoryBytesOf(lengthBytes);
-  const memory = spare.get(memoryBytes)?.pop();
-  if (memory === undefined) return Buffer.allocUnsafeSlow(memoryBytes).subarray(0, lengthBytes);
-  spareBytes -= memoryBytes;
-  return Buffer.from(memory, 0, lengthBytes);
+  let memory = spare.get(memoryBytes)?.pop();
+  if (memory === undefined) memory = Buffer.allocUnsafeSlow(memoryBytes).buffer;
+  else spareBytes -= memoryBytes;
+  const from = -(offsetInPage(memory) + lengthBytes) & (pageBytes - 1);
+  const bytes = Buffer.from(memory, from, lengthBytes);
+  owningParts.add(bytes);
+  return bytes;
+}
+
+/** How many bytes after a page boundary the memory begins. */
+export function offsetInPage(memory: ArrayBuffer | Buffer): number {
+  return Number(koffi.address(memory) % BigInt(pageBytes));
 }
 
 /** A part of a lent buffer that takes its place: giving the part back gives back all of it. */
@@ -44,9 +61,7 @@ export function lentPart(bytes: Buffer, from: number, to: number): Buffer {
 /** Whether the buffer owns all of its underlying memory, so that it may be given back. */
 export function isWhole(bytes: Buffer): boolean {
   if (bytes.length === 0) return false;
-  const { byteLength } = bytes.buffer;
-  const isAll = byteLength === bytes.length || byteLength === memoryBytesOf(bytes.length);
-  return (isAll && bytes.byteOffset === 0) || owningParts.has(bytes);
+  return owningParts.has(bytes) || bytes.buffer.byteLength === bytes.length;
 }
 
 /** Whether to return the buffer to the pool after use: it is large and owns all its memory. */
@@ -59,7 +74,7 @@ export function giveBack(bytes: Buffer): void {
   assert(isWhole(bytes), "only whole memory is given back");
   const memory = bytes.buffer as ArrayBuffer;
   const memoryBytes = memory.byteLength;
-  if (memoryBytes < lentBytesMin || memoryBytes > spareBytesMax / 4) {
+  if (!owningParts.has(bytes) || memoryBytes < lentBytesMin || memoryBytes > spareBytesMax / 3) {
     memory.transfer(0);
     return;
   }
@@ -95,9 +110,9 @@ function dropOldest(): void {
 
 /** Rounds a length up by at most 25 % to one of a few sizes, so that buffers can be reused. */
 function memoryBytesOf(lengthBytes: number): number {
-  if (lengthBytes < lentBytesMin) return lengthBytes;
+  if (lengthBytes < lentBytesMin) return lengthBytes + pageBytes;
   const stepBytes = 2 ** (Math.floor(Math.log2(lengthBytes)) - 2);
-  return Math.ceil(lengthBytes / stepBytes) * stepBytes;
+  return Math.ceil((lengthBytes - pageBytes) / stepBytes) * stepBytes + slackBytes;
 }
 
 /** A reference-counted group of buffers, all returned to the pool on the last release. */

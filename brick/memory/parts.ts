@@ -47,3 +47,10 @@ export function takeFront(queue: Buffer[], lengthBytes: number): Buffer[] {
   queue[count - 1] = last.subarray(-restBytes);
   return [...queue.splice(0, count - 1), last.subarray(0, -restBytes)];
 }
+
+export function totalBytes(bytes: Buffer | readonly Buffer[]): number {
+  if (Buffer.isBuffer(bytes)) return bytes.length;
+  let sum = 0;
+  for (const part of bytes) sum += part.length;
+  return sum;
+}

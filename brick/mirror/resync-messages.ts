@@ -1,5 +1,6 @@
 import { deflateRawSync, inflateRawSync } from "node:zlib";
-import { outboardBytes, outboardOf } from "../chunk/outboard.ts";
+import { hashBytes } from "../blake3.ts";
+import { outboardOf } from "../chunk/outboard.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { grainState } from "../cluster/snapshot-source.ts";
 import { grainBytes } from "../sizes.ts";
@@ -11,7 +12,7 @@ import { MirrorFault, sessionMessage } from "./mirror-session.ts";
  * version 1, big-endian: volume[1] isFull[1], and then numbers of 6 bytes each.
  *
  * - `look` lists runs of 1,024 grains. The reply has a `grainState` for each grain, deflated.
- * - `hash` lists grains. The reply has the sixteen slice hashes of each (chunk/outboard.ts).
+ * - `hash` lists grains. The reply has the BLAKE3 hashes of the sixteen blocks of each.
  *   Those of a grain with lost bytes are zeros, so all of it differs.
  * - `skip` lists runs. The reply has `SnapshotReader.nextRun` of each, in 6 bytes.
  */
@@ -19,9 +20,16 @@ import { MirrorFault, sessionMessage } from "./mirror-session.ts";
 /** The most runs or grains in one request. */
 export const askedMax = 128;
 const numberBytes = 6;
-const noHashes = Buffer.alloc(outboardBytes(grainBytes));
+/** A resync compares and sends grains in blocks of this size. */
+export const comparedBytes = 4096;
+export const grainHashBytes = (grainBytes / comparedBytes) * hashBytes;
+const noHashes = Buffer.alloc(grainHashBytes);
 /** The most grains that are held in memory at once. */
 export const readGrainsMax = 16;
+
+export function blockHashes(grain: Buffer): Buffer {
+  return outboardOf(grain, comparedBytes);
+}
 
 export function encodeRequest(member: number, numbers: readonly number[], isFull = false): Buffer {
   const body = Buffer.alloc(2 + numbers.length * numberBytes);
@@ -63,7 +71,9 @@ export async function replyTo(
   for (let at = 0; at < count; at += readGrainsMax) {
     const [grains, lost] = [numbers.slice(at, at + readGrainsMax), new Set<number>()];
     const read = await snapshot.read(grains, (grain) => lost.add(grain));
-    hashes.push(...read.map((bytes, at) => (lost.has(grains[at]!) ? noHashes : outboardOf(bytes))));
+    hashes.push(
+      ...read.map((bytes, at) => (lost.has(grains[at]!) ? noHashes : blockHashes(bytes))),
+    );
   }
   return Buffer.concat(hashes);
 }

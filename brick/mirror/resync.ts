@@ -1,4 +1,4 @@
-import { hashSliceBytes, outboardBytes, outboardOf } from "../chunk/outboard.ts";
+import { hashBytes } from "../blake3.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { type ByteRange, withoutRange } from "../cluster/records/loss-records.ts";
 import { grainState } from "../cluster/snapshot-source.ts";
@@ -12,16 +12,17 @@ import { MirrorFault, requestsMax, sessionMessage } from "./mirror-session.ts";
 import type { RecordSender } from "./record-sender.ts";
 import {
   askedMax,
+  blockHashes,
+  comparedBytes,
   decodeRun,
   decodeStates,
   encodeRequest,
+  grainHashBytes,
   lookAt,
   readGrainsMax,
 } from "./resync-messages.ts";
 
 const runBytes = grainsPerShardRun * grainBytes;
-const grainHashBytes = outboardBytes(grainBytes);
-const sliceHashBytes = outboardBytes(hashSliceBytes);
 const zeroGrain = zeros.subarray(0, grainBytes);
 /** Candidates are collected from many runs, so that scattered changes take few round trips. */
 const candidatesMax = 4096;
@@ -270,11 +271,11 @@ class PartResync {
         continue;
       }
       const theirs = hashes.get(grain);
-      const ours = theirs && outboardOf(bytes);
-      for (let at = 0; at < grainBytes; at += hashSliceBytes) {
-        const slice = bytes.subarray(at, at + hashSliceBytes);
-        const hashAt = (at / hashSliceBytes) * sliceHashBytes;
-        const hashEnd = hashAt + sliceHashBytes;
+      const ours = theirs && blockHashes(bytes);
+      for (let at = 0; at < grainBytes; at += comparedBytes) {
+        const slice = bytes.subarray(at, at + comparedBytes);
+        const hashAt = (at / comparedBytes) * hashBytes;
+        const hashEnd = hashAt + hashBytes;
         const isEqual = ours
           ? ours.compare(theirs, hashAt, hashEnd, hashAt, hashEnd) === 0
           : isEmptyThere && isZero(slice);

@@ -148,19 +148,19 @@ test("each put in a batched message gets its own status", async () => {
   assert.ok(refused > 0);
 });
 
-test("the first read of a slice reads the whole chunk, later ones only slices", async () => {
+test("a brick serves the slices that a chunk has, of which the last may be short", async () => {
   const { ask } = await serviceOf(new SimWorld(9));
-  const bytes = randomBytes(32 * KiB);
+  const bytes = randomBytes(36 * KiB);
   const key = chunkKey(bytes);
   const small = Buffer.alloc(4096, 3);
   for (const chunk of [bytes, small]) {
     await ask(chunkPutMessage, encodeChunkPut(chunkKey(chunk), origin, chunk, 0));
   }
   const wishes: SliceRequest[] = [
-    { key, first: 2, count: 1, withOutboard: true },
-    { key, first: 6, count: 2, withOutboard: false },
+    { key, first: 0, count: 1, withOutboard: true },
+    { key, first: 1, count: 2, withOutboard: false },
     // Three bad requests: past the chunk's end, a chunk too small to slice, and an absent chunk.
-    { key, first: 7, count: 2, withOutboard: true },
+    { key, first: 2, count: 2, withOutboard: true },
     { key: chunkKey(small), first: 0, count: 1, withOutboard: true },
     { key: chunkKey(Buffer.alloc(4096, 4)), first: 0, count: 1, withOutboard: true },
   ];
@@ -172,8 +172,8 @@ test("the first read of a slice reads the whole chunk, later ones only slices", 
       bytes.subarray(first * hashSliceBytes, (first + count) * hashSliceBytes);
     const outboard = outboardOf(bytes);
     assert.deepEqual(results, [
-      { ...found, outboard, bytes: slices(2, 1) },
-      { ...found, outboard: null, bytes: slices(6, 2) },
+      { ...found, outboard, bytes: slices(0, 1) },
+      { ...found, outboard: null, bytes: slices(1, 2) },
       absent,
       absent,
       absent,

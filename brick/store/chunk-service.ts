@@ -1,5 +1,6 @@
 import { assert } from "../assert.ts";
 import {
+  asksForCheck,
   type ChunkPut,
   chunkGetMessage,
   chunkHasMessage,
@@ -70,7 +71,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
   calls.serve(chunkGetMessage, (_from, body, reply) => {
     const keys = decodeChunkGet(body);
     if (keys === null) return;
-    if (keys.length === 1) {
+    if (asksForCheck(body)) {
       void store.chunks.read(keys[0]!).then((read) => {
         reply(encodeChunkGetReply(getResults([read])), () => giveBackRead(read));
       });
@@ -88,7 +89,8 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
       store.chunks.slices.read(key, first, count),
     );
     whenAll(reads, (read) => {
-      reply(encodeSliceReply(read.map((slices, at) => sliceResult(slices, wishes[at]!))));
+      const results = read.map((slices, at) => sliceResult(slices, wishes[at]!));
+      reply(encodeSliceReply(results), undefined, 1);
     });
   });
   calls.serve(chunkHasMessage, (_from, body, reply) => {
@@ -116,7 +118,7 @@ function putChecked(
   isOwn: boolean,
   done: (status: PutStatus) => void,
 ): void {
-  if (!isOwn && !isIntact(put.key, put.data)) {
+  if (!isOwn && !isIntact(put.key, put.data, store.chunks.slices)) {
     done(putStatus.bad);
     return;
   }

@@ -30,7 +30,7 @@ test("the superblock encodes to its golden bytes and decodes from them", () => {
   assert.equal(bytes.length, 4096);
   assert.equal(
     bytes.toString("hex", 0, 56),
-    "454e447303010102040000000a0b0c0d0000001122334455" +
+    "454e447304010102040000000a0b0c0d0000001122334455" +
       "00112233445566778899aabbccddeefff0e0d0c0b0a090807060504030201000",
   );
   assert.equal(bytes.toString("hex", 56, 64), "0000000102030405");
@@ -43,7 +43,7 @@ test("the superblock encodes to its golden bytes and decodes from them", () => {
     `${"00".repeat(368)}1112131421222324${"00".repeat(28)}`,
   );
   assert.ok(bytes.subarray(512).equals(Buffer.alloc(4096 - 512)));
-  assert.equal(bytes.toString("hex", 508, 512), "5256f707");
+  assert.equal(bytes.toString("hex", 508, 512), "76c43c54");
   assert.deepEqual(decodeSuperblock(bytes), { superblock, writeCount: 0x11_2233_4455 });
 });
 

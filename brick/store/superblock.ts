@@ -8,11 +8,11 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  * A brick's identity and boot number. There are two copies, each in a file of one page. They are
  * written and synced one after the other, the older or damaged one first, so one is always whole.
  *
- * Superblock, version 3, big-endian, 512 bytes (a sector is written whole), then zeros to 4096:
+ * Superblock, version 4, big-endian, 512 bytes (a sector is written whole), then zeros to 4096:
  *
  *   at  field
  *    0  magic[4] = "ENDs"
- *    4  version[1] = 3
+ *    4  version[1] = 4
  *    5  flags[1]             1: the log's tail was torn; 2: records were lost in the middle
  *    6  brick number[2]
  *    8  segment size in bytes[4]
@@ -52,7 +52,7 @@ export interface Superblock {
 export const superblockPaths = ["superblock-a", "superblock-b"] as const;
 
 /** Raise it whenever any binary file of a store changes its format, Raft's too. */
-export const superblockVersion = 3;
+export const superblockVersion = 4;
 const superblockBytes = 512;
 const superblockFileBytes = 4096;
 const superblockMagic = 0x454e4473;

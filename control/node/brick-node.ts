@@ -380,6 +380,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   store.gauge.capacity.othersWantedBytes = () => wantedByOthers(state(), self, fileSystemId);
   const rewriting = {
     ...deps,
+    outboards: store.chunks.slices,
     isRepairing: () => repair.isCopying,
     options: options.rewriteOptions ?? {},
   };

@@ -27,7 +27,7 @@ export const backupMutants: readonly Mutant[] = [
     {
       name: "a page is used again although its blocks may lie elsewhere",
       file: "brick/backup/backup-run.ts",
-      text: "const whole = chunkKey(page);",
+      text: "const whole = blake3(page);",
       instead: "const whole = hash;",
       scenario: sharedRepository,
     },

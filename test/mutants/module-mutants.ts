@@ -532,16 +532,16 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("brick/platform/linux/uncached-file.real.test.ts", [
     {
       name: "a device buffer is given back before it is written",
-      file: "brick/platform/linux/uncached-file-io.ts",
-      text: "await this.#direct.write(offsetBytes, pieces);",
+      file: "brick/platform/linux/uncached-file.ts",
+      text: "await this.#direct.write(offsetBytes, copy ?? buffers);",
       instead:
-        "for (const piece of pieces.splice(1)) giveBack(piece);" +
-        "await this.#direct.write(offsetBytes, pieces);",
+        "for (const piece of copy?.splice(1) ?? []) giveBack(piece);" +
+        "await this.#direct.write(offsetBytes, copy ?? buffers);",
       scenario: "whole pages bypass the page cache, and are read back unchanged",
     },
     {
       name: "a direct read returns bytes from beyond the end of the file",
-      file: "brick/platform/linux/uncached-file-io.ts",
+      file: "brick/platform/linux/uncached-file.ts",
       text: "Math.min(count, skippedBytes + lengthBytes)",
       instead: "skippedBytes + lengthBytes",
       scenario: "whole pages bypass the page cache, and are read back unchanged",

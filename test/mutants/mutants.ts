@@ -170,7 +170,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "a brick stores data without checking its key",
     file: "brick/store/chunk-service.ts",
-    text: "if (!isOwn && !isIntact(put.key, put.data)) {",
+    text: "if (!isOwn && !isIntact(put.key, put.data, store.chunks.slices)) {",
     instead: "if (put.key.length === 0) {",
     caughtBy: ["brick/store/chunk-service.test.ts"],
   },

@@ -22,7 +22,7 @@ export const repositoryUseMutants: readonly Mutant[] = [
     {
       name: "the dedup cache has the plain hashes of blocks",
       file: "brick/backup/known-blocks.ts",
-      text: "chunkKey([this.#secret, hash])",
+      text: "blake3([this.#secret, hash])",
       instead: "hash",
       scenario: "the cache on a brick's disk confirms no guess of a block or page without the key",
     },

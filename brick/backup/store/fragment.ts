@@ -1,5 +1,5 @@
 import { assert } from "../../assert.ts";
-import { chunkKey } from "../../chunk/key.ts";
+import { blake3 } from "../../blake3.ts";
 import { ReedSolomon } from "../../codes/reed-solomon.ts";
 import { formatVersions } from "../../format-versions.ts";
 import { isSameSecret } from "../../same-secret.ts";
@@ -69,7 +69,7 @@ export function encodeFragmentHeader(
   at = out.writeBigUInt64BE(BigInt(put.sizeBytes), at);
   at = out.writeBigUInt64BE(BigInt(Math.floor(put.storedMs)), at);
   at += put.putId.copy(out, at);
-  at += chunkKey(member).copy(out, at, 0, memberHashBytes);
+  at += blake3(member).copy(out, at, 0, memberHashBytes);
   at += macOf(key, name, out.subarray(0, at)).copy(out, at);
   assert(at === fragmentHeaderBytes);
   return out;
@@ -103,7 +103,7 @@ export function decodeFragmentHeader(
 export function memberOf(header: FragmentHeader, bytes: Buffer): Buffer | null {
   const member = bytes.subarray(fragmentHeaderBytes);
   const isWhole = member.length === memberBytesOf(header);
-  const hash = chunkKey(member).subarray(0, memberHashBytes);
+  const hash = blake3(member).subarray(0, memberHashBytes);
   return isWhole && hash.equals(header.memberHash) ? member : null;
 }
 

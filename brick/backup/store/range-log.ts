@@ -1,4 +1,4 @@
-import { chunkKey } from "../../chunk/key.ts";
+import { blake3 } from "../../blake3.ts";
 import { codeOf, type FragmentHeader, isSamePut, type PutHeader } from "./fragment.ts";
 import type { ServerLink } from "./server-link.ts";
 
@@ -25,7 +25,7 @@ export class RangeLog {
   /** `fromBytes` is the offset of `bytes` in the fragment's payload. */
   add(link: ServerLink, header: FragmentHeader, fromBytes: number, bytes: Buffer): void {
     const toBytes = fromBytes + bytes.length;
-    this.#ranges.push({ link, header, fromBytes, toBytes, hash: chunkKey(bytes) });
+    this.#ranges.push({ link, header, fromBytes, toBytes, hash: blake3(bytes) });
     if (this.#ranges.length > rangesMax) this.#ranges.shift();
   }
 
@@ -36,7 +36,7 @@ export class RangeLog {
     this.#ranges = this.#ranges.filter(({ header }) => !isSamePut(header, put));
     const members = [...data, ...codeOf(put).parity(data)];
     for (const { link, header, fromBytes, toBytes, hash } of own) {
-      if (chunkKey(members[header.index]!.subarray(fromBytes, toBytes)).equals(hash)) continue;
+      if (blake3(members[header.index]!.subarray(fromBytes, toBytes)).equals(hash)) continue;
       link.noteDamage(`a part of its fragment of ${name} is damaged or forged`);
     }
   }

@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from "node:crypto";
-import { chunkKey } from "../../chunk/key.ts";
+import { blake3 } from "../../blake3.ts";
 import { isSameSecret } from "../../same-secret.ts";
 import { type KeyPair, keyPairOf, sharedSecret } from "../../x25519.ts";
 import { identityBytes, macBytes, macOf } from "./repository-key.ts";
@@ -40,7 +40,7 @@ export class PlainSeal implements Seal {
 
   begin(name: string, plain: Buffer) {
     // The salt differs between versions of an object, so that their pieces cannot be mixed.
-    const head = Buffer.concat([this.magic, chunkKey(plain)], this.headBytes);
+    const head = Buffer.concat([this.magic, blake3(plain)], this.headBytes);
     return { head, pieces: this.openHead(name, head) };
   }
 

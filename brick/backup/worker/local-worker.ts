@@ -1,4 +1,4 @@
-import { chunkKey } from "../../chunk/key.ts";
+import { blake3 } from "../../blake3.ts";
 import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
 import { progressOf } from "../../metrics/progress.ts";
 import type { Clock, Kv, TimerHandle } from "../../platform/platform.ts";
@@ -216,7 +216,7 @@ export class LocalWorker implements BackupWorker {
   /** A copy of a repository has the same key, so the cache's name depends on the address, too. */
   async #openKnown(access: RepositoryAccess): Promise<KnownBlocks> {
     const secret = keyFor(access.identity, "cache");
-    const name = chunkKey([secret, Buffer.from(placeKey(access))]).toString("hex", 0, 16);
+    const name = blake3([secret, Buffer.from(placeKey(access))]).toString("hex", 0, 16);
     return new KnownBlocks(await this.#deps.openCache(name), secret);
   }
 

@@ -22,7 +22,7 @@ import { CacheProbes } from "./cache-probes.ts";
 import { call, toDiskError } from "./disk-call.ts";
 import { type KvMemory, openRealKv } from "./kv-io.ts";
 import { type ReadDone, ReadRing } from "./read-ring-io.ts";
-import { UncachedFile } from "./uncached-file-io.ts";
+import { UncachedFile } from "./uncached-file.ts";
 
 /**
  * The real `Platform`, on node:fs, RocksDB and the process's clock. Everything else in a brick uses

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import fs from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { test } from "node:test";
+import { lend } from "../../memory/lent-memory.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import { Prng } from "../prng.ts";
 import { openRealDisk } from "./platform-io.ts";
@@ -53,5 +55,21 @@ test("concurrent reads and writes do not share memory", async (t) => {
   await Promise.all(all.map((nth) => file.write(nth * stretch, [contentOf(nth)])));
   const read = await Promise.all(all.map((nth) => file.read(nth * stretch, stretch)));
   for (const [nth, bytes] of read.entries()) assert.ok(bytes.equals(contentOf(nth)));
+  await file.close();
+});
+
+test("chunks at the end of a received message are written from where they are", async (t) => {
+  const folder = await mkdtemp(path.join(tmpdir(), "endisk-uncached-"));
+  t.after(() => rm(folder, { recursive: true }));
+  const file = await (await openRealDisk(folder)).open("pages", { create: true, uncached: true });
+  const writev = t.mock.method(fs, "writev");
+  for (const headerBytes of [0, 1, 1160, 4096, 4097]) {
+    const chunks = new Prng(headerBytes).fill(lend(headerBytes + MiB)).subarray(headerBytes);
+    writev.mock.resetCalls();
+    await file.write(0, [chunks]);
+    assert.equal(writev.mock.callCount(), 1);
+    assert.ok(writev.mock.calls[0]!.arguments[1][0] === chunks, "the chunks were copied");
+    assert.ok((await file.read(0, MiB)).equals(chunks));
+  }
   await file.close();
 });

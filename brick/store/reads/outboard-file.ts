@@ -1,10 +1,4 @@
-import {
-  hashSliceBytes,
-  isOutboardOf,
-  isSliced,
-  outboardBytes,
-  slicedBytesMin,
-} from "../../chunk/outboard.ts";
+import { isOutboardOf, isSliced, outboardBytes, slicedBytesMin } from "../../chunk/outboard.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/platform.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 
@@ -12,8 +6,10 @@ export const outboardsPath = "outboards";
 
 /** With this many writes in flight, further slice hashes are dropped; a read recomputes them. */
 const inFlightMax = 64;
-/** Zeros for the gaps in a merged write. A gap this short cannot hold another chunk's hashes. */
-const gap = Buffer.alloc(outboardBytes(slicedBytesMin) - 1);
+/** The file is the log scaled down by this factor, so outboards overlap no more than chunks do. */
+const logBytesPerByte = Math.floor(slicedBytesMin / outboardBytes(slicedBytesMin + 1));
+/** Zeros for the gaps in a merged write. Another chunk in between would make a longer one. */
+const gap = Buffer.alloc(Math.floor(slicedBytesMin / logBytesPerByte) - 1);
 
 type ChunkLocation = Pick<ChunkEntry, "segment" | "offsetBytes">;
 
@@ -31,8 +27,8 @@ interface Run {
 }
 
 /**
- * A file of outboards (the hashes that verify 4 KiB slices of a chunk). Without its outboard, a 4
- * KiB read has to read and hash the whole chunk. A chunk's location in the log determines the
+ * A file of outboards (the hashes that verify the slices of a chunk). Without its outboard, a small
+ * read has to read and hash the whole chunk. A chunk's location in the log determines the
  * offset of its outboard.
  *
  * The file is only a cache. Each outboard is verified against the chunk's key, and a torn, stale or
@@ -142,13 +138,8 @@ export class OutboardFile {
     void writing.finally(() => this.#inFlight.delete(writing));
   }
 
-  /**
-   * Each 4 KiB page of a segment has space for one hash: that of the slice which begins in it.
-   * Only one slice can begin there, because chunks do not overlap.
-   */
   #offsetOf({ segment, offsetBytes }: ChunkLocation): number {
-    const page = Math.floor((segment * this.#segmentBytes + offsetBytes) / hashSliceBytes);
-    return page * outboardBytes(hashSliceBytes);
+    return Math.floor((segment * this.#segmentBytes + offsetBytes) / logBytesPerByte);
   }
 }
 

@@ -30,9 +30,13 @@ function openStore(platform: Platform, outboardCacheBytes = 0): Promise<Store> {
   return Store.open(platform, { ...sizes, memory, participants: [], identity });
 }
 
-async function fill(store: Store, count: number, { isOwn = false } = {}): Promise<Buffer[]> {
+async function fill(
+  store: Store,
+  count: number,
+  { isOwn = false, lengthBytes = chunkBytes } = {},
+): Promise<Buffer[]> {
   const prng = new Prng(5);
-  const chunks = Array.from({ length: count }, () => prng.fill(Buffer.alloc(chunkBytes)));
+  const chunks = Array.from({ length: count }, () => prng.fill(Buffer.alloc(lengthBytes)));
   const stored = chunks.map((chunk) => {
     if (isOwn) store.chunks.slices.expect(chunkKey(chunk), outboardOf(chunk));
     return new Promise((resolve) => store.chunks.put(chunkKey(chunk), chunk, origin, resolve));
@@ -100,7 +104,7 @@ test("after a chunk was read whole once, only the requested slices are read", as
   const store = await openStore(platform);
   const [first, second] = await fill(store, 2);
   assert.equal(await readSlice(platform, store, first!, 3), chunkBytes);
-  assert.equal(await readSlice(platform, store, first!, 15), partBytes);
+  assert.equal(await readSlice(platform, store, first!, 2), partBytes);
   assert.equal((await readSlice(platform, store, second!, 0)) >= chunkBytes, true);
   assert.equal(await readSlice(platform, store, first!, 0), partBytes);
   assert.equal(await readSlice(platform, store, second!, 1), partBytes);
@@ -120,7 +124,21 @@ test("the slice hashes that a gateway supplies are stored with one write", async
   await store.close();
   const reopened = await openStore(platform);
   for (const [at, chunk] of chunks.entries()) {
-    assert.equal(await readSlice(platform, reopened, chunk, at), partBytes);
+    assert.equal(await readSlice(platform, reopened, chunk, at % 4), partBytes);
+  }
+});
+
+test("the slice hashes of neighbours in the log do not overlap, whatever their length", async () => {
+  for (const lengthBytes of [32 * KiB, 32 * KiB + 512, 48 * KiB + 512, 60 * KiB]) {
+    const platform = new TracePlatform();
+    const store = await openStore(platform, 4 * MiB);
+    const chunks = await fill(store, 12, { isOwn: true, lengthBytes });
+    await store.close();
+    const reopened = await openStore(platform);
+    const last = Math.ceil(lengthBytes / hashSliceBytes) - 1;
+    const readBytes = outboardBytes(lengthBytes) + lengthBytes - last * hashSliceBytes;
+    for (const chunk of chunks)
+      assert.equal(await readSlice(platform, reopened, chunk, last), readBytes);
   }
 });
 
@@ -175,13 +193,13 @@ test("damaged, wrong or unreadable slice hashes are computed again", async () =>
   assert.equal((await readSlice(platform, store, chunk!, 1)) >= chunkBytes, true);
   for (const kind of ["read", "write"]) {
     platform.fail = (call, path) => (call === kind && path === outboardsPath ? "EIO" : null);
-    await readSlice(platform, store, chunk!, 4);
+    await readSlice(platform, store, chunk!, 3);
   }
   platform.fail = null;
   await store.close();
   platform.fail = (call, path) => (call === "open" && path === outboardsPath ? "EIO" : null);
   const reopened = await openStore(platform);
-  assert.equal(await readSlice(platform, reopened, chunk!, 5), chunkBytes);
+  assert.equal(await readSlice(platform, reopened, chunk!, 0), chunkBytes);
   assert.equal(platform.crashed, null);
   await reopened.close();
 });
@@ -206,14 +224,14 @@ test("a data fragment gives its slices with the chunk's outboard, and parity giv
   for (const [index, bytes] of cutChunk(key, chunk, 4, 5).entries()) {
     await new Promise((resolve) => store.chunks.put(nameOf(index), bytes, origin, resolve));
   }
-  const bytes = chunk.subarray(9 * hashSliceBytes, 11 * hashSliceBytes);
+  const bytes = chunk.subarray(2 * hashSliceBytes, 3 * hashSliceBytes);
   const { slices } = store.chunks;
-  assert.deepEqual(await slices.read(nameOf(2), 1, 2), {
+  assert.deepEqual(await slices.read(nameOf(2), 0, 1), {
     ok: true,
     outboard: outboardOf(chunk),
     bytes,
   });
-  assert.equal((await slices.read(nameOf(2), 3, 2)).ok, false);
+  assert.equal((await slices.read(nameOf(2), 0, 2)).ok, false);
   assert.equal((await slices.read(nameOf(4), 0, 1)).ok, false);
   await store.close();
 });

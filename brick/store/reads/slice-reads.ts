@@ -1,6 +1,12 @@
 import { ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { isFragmentLength, slicesInFragment } from "../../chunk/fragment.ts";
-import { hashSliceBytes, isOutboardOf, isSliced, outboardOf } from "../../chunk/outboard.ts";
+import {
+  hashSliceBytes,
+  isOutboardOf,
+  isSliced,
+  outboardOf,
+  slicesBytes,
+} from "../../chunk/outboard.ts";
 import type { RecordLocation } from "../../log/log.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
@@ -32,9 +38,9 @@ interface Wanted {
 }
 
 /**
- * Reads 4 KiB slices of chunks. The caller verifies them against the chunk's outboard, which has a
- * hash for each slice. A gateway on this brick computes the outboard when it writes the chunk. If
- * the outboard is missing, the first read computes it from the whole chunk and stores it.
+ * Reads slices of chunks. The caller verifies them against the chunk's outboard, which the brick
+ * has from hashing the chunk when it came. If the outboard is missing, the first read computes it
+ * from the whole chunk and stores it.
  */
 export class SliceReads {
   readonly #index: ChunkIndex;
@@ -73,7 +79,7 @@ export class SliceReads {
     if (entry !== null && isFragmentLength(entry.lengthBytes)) {
       return this.#readOfFragment({ key, entry, version, first, count });
     }
-    if (entry === null || !isWithin(entry, first, count)) return absent;
+    if (entry === null || slicesBytes(entry.lengthBytes, first, count) === 0) return absent;
     const wanted = { key, entry, version, first, count };
     const outboard = this.#findOutboard(wanted);
     return this.#readSlicesNow(wanted, outboard) ?? this.#readSlicesLater(wanted, outboard);
@@ -145,7 +151,8 @@ export class SliceReads {
         return whole === null ? null : this.#takeFromWhole(wanted, whole);
       }
       const offsetBytes = entry.offsetBytes + first * hashSliceBytes;
-      const bytes = this.#files.readNow(entry.segment, offsetBytes, count * hashSliceBytes);
+      const partBytes = slicesBytes(entry.lengthBytes, first, count);
+      const bytes = this.#files.readNow(entry.segment, offsetBytes, partBytes);
       return bytes === null ? null : { ok: true, outboard, bytes };
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -157,7 +164,8 @@ export class SliceReads {
     const { key, entry, first, count } = wanted;
     const known = outboard === "later" ? await this.#readStoredOutboard(key, entry) : outboard;
     if (known !== null) {
-      const bytes = await this.#readPart(wanted, first * hashSliceBytes, count * hashSliceBytes);
+      const partBytes = slicesBytes(entry.lengthBytes, first, count);
+      const bytes = await this.#readPart(wanted, first * hashSliceBytes, partBytes);
       return bytes === null ? unread : { ok: true, outboard: known, bytes };
     }
     const { lengthBytes, damaged } = entry;
@@ -205,10 +213,6 @@ export class SliceReads {
     // The chunk's place may have been used again during the read.
     return bytes?.length === partBytes && this.#index.isUnmoved(key, entry, version) ? bytes : null;
   }
-}
-
-function isWithin({ lengthBytes }: ChunkEntry, first: number, count: number): boolean {
-  return isSliced(lengthBytes) && (first + count) * hashSliceBytes <= lengthBytes;
 }
 
 const absent: SliceRead = { ok: false, fault: { code: "absent" } };

@@ -9,10 +9,7 @@ import { encodeSlotRecord } from "./slot-record.ts";
 
 /** The longest that chunks wait for a new segment. Without fallocate, making one takes seconds. */
 const growthWaitMs = 100;
-/**
- * The most slots that are being written: 4 MiB. Direct I/O copies them, and copies that outgrow the
- * pool of buffers make V8 collect its whole heap more than twice as often.
- */
+/** The most slots that are being written: 4 MiB. The log's commits queue behind them. */
 const writingSlotsMax = 64;
 
 interface SlotWriterDeps {

@@ -1,4 +1,4 @@
-import { chunkKey } from "../../chunk/key.ts";
+import { blake3 } from "../../blake3.ts";
 import {
   brickOf,
   type ClusterState,
@@ -33,7 +33,7 @@ export function awayBricks(state: ClusterState): BrickNumber[] {
 export function balanceGoal(state: ClusterState): string | null {
   const targets = rebalancingBricks(state);
   if (targets === "") return null;
-  return chunkKey(Buffer.from(`${targets} without ${awayBricks(state)}`)).toString("hex", 0, 8);
+  return blake3(Buffer.from(`${targets} without ${awayBricks(state)}`)).toString("hex", 0, 8);
 }
 
 function isRebalancing(state: ClusterState, number: BrickNumber): boolean {

@@ -1,4 +1,4 @@
-import { chunkKey } from "../../chunk/key.ts";
+import { blake3 } from "../../blake3.ts";
 import { Branches } from "../../cluster/branches.ts";
 import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
 import { mayBeConverted } from "../../cluster/volume-codes.ts";
@@ -33,7 +33,7 @@ export function codeGoal(state: ClusterState): CodeGoal {
       if (form?.coldAtMs !== undefined) coldAtMs.set(branch, form.coldAtMs);
     }
   }
-  const hash = chunkKey(Buffer.from(JSON.stringify([...forms])));
+  const hash = blake3(Buffer.from(JSON.stringify([...forms])));
   goal = { fingerprint: forms.size === 0 ? "" : hash.toString("hex", 0, 16), forms, coldAtMs };
   goals.set(state, goal);
   return goal;

@@ -1,4 +1,4 @@
-import { chunkKey, type PutPurpose } from "../../chunk/key.ts";
+import { newChunkKey, type OutboardKeeper, type PutPurpose } from "../../chunk/key.ts";
 import { chunkReleaseMessage, encodeChunkRelease } from "../../chunk/mark-messages.ts";
 import { newOwner, noOwner, type Owner } from "../../chunk/owner.ts";
 import { isPastBranch } from "../../cluster/branch-numbers.ts";
@@ -69,6 +69,7 @@ export interface RewriterDeps {
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly map: MapService;
+  readonly outboards: OutboardKeeper;
   readonly state: () => ClusterState;
 }
 
@@ -261,7 +262,7 @@ export class GrainRewriter {
     const orderFor = (source: Source) => batchOrder ?? replacingOrder(state, copies, source, pins);
     const handles = chunks.flatMap((chunk, at) => {
       const { content, ...form } = storedFormOf(task, chunk, contents[at]!);
-      const key = chunkKey(content);
+      const key = newChunkKey(content, form.dataFragments ? null : this.#deps.outboards);
       const owner = form.dataFragments ? noOwner : owners[at]!;
       const origin = { branch, grain, firstSector: 0, sequence: 0 };
       const { source } = chunk.parts[0]!;

@@ -49,7 +49,7 @@ interface Search extends Keyed<Search> {
   readonly without: Set<BrickNumber>;
   inFlight: number;
   /**
-   * Set if the chunk arrived corrupt in a batch. A chunk requested alone is verified by its holder,
+   * Set if the chunk arrived corrupt. It is then requested alone and verified by its holder,
    * which shows whether the disk or the network is at fault.
    */
   alone: boolean;
@@ -61,8 +61,9 @@ interface Frame {
   readonly brick: BrickNumber;
   readonly searches: readonly Search[];
   readonly sinceMs: number;
+  /** Whether the holder verifies the chunk too. */
+  readonly check: boolean;
   hedged: boolean;
-  answered: boolean;
 }
 
 /**
@@ -222,10 +223,14 @@ export class ChunkReader {
   #sendFrame(brick: BrickNumber, searches: readonly Search[]): void {
     const { calls, platform, options } = this.#context;
     const sinceMs = platform.clock.nowMs();
-    const frame: Frame = { brick, searches, sinceMs, hedged: false, answered: false };
+    const check = searches[0]!.alone;
+    const frame: Frame = { brick, searches, sinceMs, check, hedged: false };
     this.#frames.push(frame);
     this.#startSweep();
-    const body = encodeChunkGet(searches.map((search) => search.key));
+    const body = encodeChunkGet(
+      searches.map((search) => search.key),
+      check,
+    );
     this.#context.health.readBegun(brick);
     calls.call(brick, chunkGetMessage, body, options.chunkTimeoutMs, (reply) => {
       this.#handleReply(frame, reply);
@@ -240,7 +245,6 @@ export class ChunkReader {
     stages.took(stage.readFetch, stages.sample(stage.readFetch, frame.sinceMs));
     const at = this.#frames.indexOf(frame);
     if (at >= 0) this.#frames.splice(at, 1);
-    frame.answered = true;
     if (reply.ok) health.answered(frame.brick, nowMs - frame.sinceMs);
     else health.timedOut(frame.brick, nowMs);
     const decoded = reply.ok ? decodeChunkGetReply(reply.parts) : null;
@@ -258,7 +262,7 @@ export class ChunkReader {
 
   #handleResult(
     search: Search,
-    { brick, searches }: Frame,
+    { brick, check }: Frame,
     result: GetResult | null,
     memory: LentMemory | null,
   ): void {
@@ -275,7 +279,7 @@ export class ChunkReader {
         this.#end(search, { ok: true, bytes: result.bytes, memory });
         return;
       }
-      if (searches.length > 1) {
+      if (!check) {
         search.alone = true;
         this.#queue(search, brick);
         return;

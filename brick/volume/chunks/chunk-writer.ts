@@ -62,8 +62,8 @@ interface Asked {
   readonly sinceMs: number;
   state: "waiting" | "hedged" | "refused" | "late";
   /**
-   * True if the chunk was sent in its own message, whose checksum covers the data. A `bad` reply is
-   * then the brick's fault, not the network's.
+   * Set after a `bad` reply. The chunk is then sent in its own message, whose checksum covers the
+   * data. So a second `bad` is the brick's fault, not the network's.
    */
   alone: boolean;
 }
@@ -398,13 +398,12 @@ export class ChunkWriter {
     const chunks = puts.map(({ storing }) => storing);
     // Send the batch's newest GC epoch, so that every chunk is protected for long enough.
     const gcEpoch = Math.max(...chunks.map((storing) => storing.gcEpoch));
-    const alone = chunks.length === 1 ? chunks[0]! : null;
+    const alone = puts[0]!.asked.alone ? chunks[0]! : null;
     const type = alone === null ? chunkPutsMessage : chunkPutMessage;
     const body =
       alone === null
         ? encodeChunkPuts(chunks, gcEpoch)
         : encodeChunkPut(alone.key, alone.origin, alone.data, gcEpoch, alone.purpose, alone.owner);
-    if (alone !== null) puts[0]!.asked.alone = true;
     for (const { memory } of chunks) memory?.hold();
     const localBytes =
       brick === self ? chunks.reduce((sum, { lengthBytes }) => sum + lengthBytes, 0) : 0;

@@ -24,35 +24,13 @@ interface FragmentSlices {
 const shareMax = 1 / 2;
 
 /**
- * Estimates the cost of reading sectors [firstSector, endSector) with partial chunk reads, in
- * slices (separately verifiable blocks). Each extent adds about one slice for its own look-up, read
- * and copy. Usually all the extents belong to one partly overwritten chunk.
- */
-export function sliceCosts(
-  extents: readonly Extent[],
-  firstSector: number,
-  endSector: number,
-): number {
-  let slices = 0;
-  for (const extent of extents) {
-    if (!isSliced(extent.chunkSectors * sectorBytes)) continue;
-    const from = Math.max(firstSector, extent.firstSector);
-    const to = Math.min(endSector, extent.firstSector + extent.sectorCount);
-    slices += 1 + Math.ceil(((to - from) * sectorBytes) / hashSliceBytes);
-  }
-  return slices;
-}
-
-/**
  * The slices of the extent's chunk that hold sectors [firstSector, endSector) of its grain, or null
- * if reading the whole chunk is cheaper. If the read spans several extents of the grain, `costs` is
- * their `sliceCosts`.
+ * if reading the whole chunk is cheaper.
  */
 export function slicesFor(
   extent: Extent,
   firstSector: number,
   endSector: number,
-  costs = 0,
 ): SlicesWanted | null {
   const chunkBytes = extent.chunkSectors * sectorBytes;
   if (!isSliced(chunkBytes) || extent.compressedSectors) return null;
@@ -63,8 +41,8 @@ export function slicesFor(
   const first = Math.floor(inChunk(from) / hashSliceBytes);
   const count = Math.ceil(inChunk(to) / hashSliceBytes) - first;
   // The extent overruns its chunk. Leave it to the whole-chunk read to report the error.
-  if ((first + count) * hashSliceBytes > chunkBytes) return null;
-  if (Math.max(count, costs) * hashSliceBytes > chunkBytes * shareMax) return null;
+  if (inChunk(to) > chunkBytes) return null;
+  if (count * hashSliceBytes > chunkBytes * shareMax) return null;
   const { key, dataFragments } = extent;
   if (dataFragments === undefined) return { key, chunkBytes, first, count };
   if (carriedOutboardBytes(chunkBytes, dataFragments) === 0) return null;

@@ -1,16 +1,8 @@
 import { type ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { getStatus } from "../../chunk/chunk-messages.ts";
 import { isIntact } from "../../chunk/fragment.ts";
-import { chunkKey } from "../../chunk/key.ts";
-import {
-  areSlicesOf,
-  hashSliceBytes,
-  isOutboardOf,
-  isSliced,
-  keyOfOutboard,
-  outboardBytes,
-  outboardOf,
-} from "../../chunk/outboard.ts";
+import { newChunkKey, type OutboardKeeper } from "../../chunk/key.ts";
+import { areSlicesOf, isOutboardOf, outboardBytes, slicesBytes } from "../../chunk/outboard.ts";
 import {
   chunkSlicesMessage,
   decodeSliceReply,
@@ -39,15 +31,13 @@ interface Wish extends SlicesWanted {
 }
 
 /** This brick's own chunks, which need no message. The caller must verify the data. */
-export interface OwnChunks {
+export interface OwnChunks extends OutboardKeeper {
   /** Reads slices of a chunk with its verified outboard; synchronously if they are cached. */
   read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead>;
   /** Reads a whole chunk, or returns null if that would have to wait for the disk. */
   readWholeNow(key: Buffer): Buffer | null;
   /** Looks up together the chunks that `readWholeNow` is about to read. */
   loadNow(keys: readonly Buffer[]): void;
-  /** Takes the outboard of a chunk that is about to be stored here. */
-  expect(key: Buffer, outboard: Buffer): void;
 }
 
 interface Frame {
@@ -120,16 +110,9 @@ export class SliceReader {
     return holders.includes(this.#context.self);
   }
 
-  /**
-   * The key of a new chunk that this brick will store. It is computed by way of the slice hashes,
-   * which the store keeps: without them, the first small read would hash the whole chunk.
-   */
-  keyOfOwn(data: readonly Buffer[], lengthBytes: number): Buffer {
-    if (!isSliced(lengthBytes)) return chunkKey(data);
-    const outboard = outboardOf(data);
-    const key = keyOfOutboard(outboard);
-    this.#own.expect(key, outboard);
-    return key;
+  /** The key of a new chunk that this brick will store. */
+  keyOfOwn(data: readonly Buffer[]): Buffer {
+    return newChunkKey(data, this.#own);
   }
 
   /** Call before `ownWhole` reads several chunks. */
@@ -210,7 +193,7 @@ export class SliceReader {
   #verified(wish: Wish, result: SliceResult): Buffer | null {
     if (result.status !== getStatus.found) return null;
     const { key, chunkBytes, first, count } = wish;
-    if (result.bytes.length !== count * hashSliceBytes) return null;
+    if (result.bytes.length !== slicesBytes(chunkBytes, first, count)) return null;
     let { outboard } = wish;
     if (outboard === null) {
       if (result.outboard?.length !== outboardBytes(chunkBytes)) return null;

@@ -6,7 +6,7 @@ import type { FetchOutcome } from "../chunks/fetch-outcome.ts";
 import type { SlicesWanted } from "../chunks/slice-plan.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { ReadAhead } from "./read-ahead.ts";
-import { type Awaited, isAwaited, isSameChunk, type Part, slicesOf } from "./read-parts.ts";
+import { type Awaited, isAwaited, type Part, slicesOf } from "./read-parts.ts";
 
 export interface ChunkReceiver {
   /** Delivers data for the part's extent `index`. `fromBytes` is its offset in the chunk. */
@@ -56,7 +56,7 @@ export class ChunkSources {
       const awaited = own.filter(isAwaited);
       this.#attached.slices.loadOwn(awaited.map(({ part, index }) => part.extents[index]!.key));
     }
-    for (const [at, awaited] of own.entries()) {
+    for (const awaited of own) {
       if (!isAwaited(awaited)) continue;
       const { part, index, round } = awaited;
       const extent = part.extents[index]!;
@@ -68,12 +68,6 @@ export class ChunkSources {
       const memory = isLent(bytes) ? memoryOf(bytes) : null;
       this.#fetched(part, index, { ok: true, bytes, memory });
       memory?.release();
-      // A partly overwritten chunk has several extents in the grain, which share this read.
-      for (let next = at + 1; own[next]?.part === part; next += 1) {
-        const other = own[next]!;
-        if (!isAwaited(other) || !isSameChunk(extent, part.extents[other.index]!)) continue;
-        this.#receiver.chunkFound(part, other.index, bytes, 0);
-      }
     }
     this.#attached.flushReads();
   }

@@ -23,6 +23,7 @@ import {
   partsOf,
   type Reading,
   resultOf,
+  shareFetch,
 } from "./read-parts.ts";
 import { hasGap, showsBackup } from "./restoring.ts";
 import { Lookup } from "./shard-link.ts";
@@ -409,14 +410,19 @@ export class Reads implements ChunkReceiver {
     beginRound(part, extents);
     const { round } = part;
     for (let index = 0; index < extents.length; index += 1) {
-      this.#sources.fetch(part, index, round);
+      const first = extents.findIndex((other) => shareFetch(other, extents[index]!));
+      if (first === index) this.#sources.fetch(part, index, round);
     }
     this.#chunkReady(part);
   }
 
   chunkFound(part: Part, index: number, bytes: Buffer, fromBytes: number): void {
-    part.chunks[index] = { bytes, fromBytes };
-    this.#chunkReady(part);
+    const { extents, chunks } = part;
+    for (let at = index; at < extents.length; at += 1) {
+      if (!shareFetch(extents[index]!, extents[at]!)) continue;
+      chunks[at] = { bytes, fromBytes };
+      this.#chunkReady(part);
+    }
   }
 
   /**

@@ -107,7 +107,7 @@ export class PieceWrite {
       return;
     }
     const hashSinceMs = stats.stages.since(stage.writeHash);
-    const key = this.#keyOf(piece, piece.data);
+    const key = this.#keyOf(piece.data);
     stats.stages.took(stage.writeHash, hashSinceMs);
     if (piece.lengthBytes < options.inlineMaxBytes && this.#mayInline()) {
       stats.piecesInline += 1;
@@ -198,7 +198,7 @@ export class PieceWrite {
       // A part that is handed off enters the map in two shards, so it cannot have an owner.
       const isHandoff = this.#command.crossShardWrites.isHandoff(this.piece, piece);
       const chunk = {
-        key: this.#keyOf(piece, data),
+        key: this.#keyOf(data),
         owner: isHandoff ? noOwner : this.#newOwner(),
       };
       return this.#store(piece, chunk, data, (outcome) => stored(chunk, outcome));
@@ -223,9 +223,9 @@ export class PieceWrite {
     return newOwner(attached.platform.prng, attached.state());
   }
 
-  #keyOf({ lengthBytes }: Piece, data: readonly Buffer[]): Buffer {
+  #keyOf(data: readonly Buffer[]): Buffer {
     const { writer, slices } = this.#command.attached;
-    return writer.wantsLocalCopy ? slices.keyOfOwn(data, lengthBytes) : chunkKey(data);
+    return writer.wantsLocalCopy ? slices.keyOfOwn(data) : chunkKey(data);
   }
 
   #store(

@@ -3,7 +3,7 @@ import { rangeToDecrypt, type VolumeCipher } from "../../crypt/volume-cipher.ts"
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
-import { sliceCosts, slicesFor } from "../chunks/slice-plan.ts";
+import { slicesFor } from "../chunks/slice-plan.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";
 
 const zeroGrain = Buffer.alloc(grainBytes);
@@ -26,8 +26,6 @@ export interface Part {
   extents: readonly Extent[];
   /** The data for each extent, or undefined until it has been fetched. */
   chunks: (ChunkBytes | undefined)[];
-  /** The estimated cost of partial chunk reads (`sliceCosts`). It is 0 for one or two extents. */
-  sliceCosts: number;
   missing: number;
   /** Counts look-ups of the map record, so that chunks requested after an older one are ignored. */
   round: number;
@@ -79,7 +77,6 @@ function partFrom(read: Reading, grain: number, endBytes: number): Part {
     isRestored: true,
     extents: noExtents,
     chunks: [],
-    sliceCosts: 0,
     missing: 0,
     round: 0,
     lostKeys: null,
@@ -101,16 +98,27 @@ export function isAwaited({ part, index, round }: Awaited): boolean {
   return part.round === round && !part.read.answered && part.chunks[index] === undefined;
 }
 
-export function isSameChunk(a: Extent, b: Extent): boolean {
-  return a.chunkSectors === b.chunkSectors && keyEquals(a.key, b.key);
+/** Whether both are left of one partly overwritten extent, so that one fetch serves them. */
+export function shareFetch(a: Extent, b: Extent): boolean {
+  return (
+    a === b ||
+    (a.firstSector - a.chunkSector === b.firstSector - b.chunkSector &&
+      a.owner === b.owner &&
+      a.dataFragments === b.dataFragments &&
+      a.compressedSectors === b.compressedSectors &&
+      keyEquals(a.key, b.key))
+  );
 }
 
-/** The slices of the extent's chunk that the part needs, or null to fetch the whole chunk. */
-export function slicesOf(extent: Extent, part: Part, encrypted: boolean) {
-  const { firstSector, endSector } = part;
-  if (!encrypted) return slicesFor(extent, firstSector, endSector, part.sliceCosts);
+/** The slices that the part needs for `first` and all that share its fetch; null for all slices. */
+export function slicesOf(first: Extent, part: Part, encrypted: boolean) {
+  const { firstSector, endSector, extents } = part;
+  const last = extents.findLast((other) => shareFetch(first, other))!;
+  const sectorCount = last.firstSector + last.sectorCount - first.firstSector;
+  const extent = last === first ? first : { ...first, sectorCount };
+  if (!encrypted) return slicesFor(extent, firstSector, endSector);
   const { extent: whole, wanted } = rangeToDecrypt(extent, firstSector, endSector);
-  return slicesFor(whole, wanted.firstSector, wanted.endSector, part.sliceCosts);
+  return slicesFor(whole, wanted.firstSector, wanted.endSector);
 }
 
 /** Sets the extents that a new map look-up returned, which makes earlier chunk requests stale. */
@@ -119,7 +127,6 @@ export function beginRound(part: Part, extents: readonly Extent[]): void {
   part.extents = extents;
   part.chunks = new Array<ChunkBytes | undefined>(extents.length);
   part.missing = extents.length + 1;
-  part.sliceCosts = extents.length > 2 ? sliceCosts(extents, part.firstSector, part.endSector) : 0;
 }
 
 /**

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { chunkKey } from "../../../brick/chunk/key.ts";
+import { blake3 } from "../../../brick/blake3.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { repositoryById } from "../../../brick/cluster/records/backups.ts";
@@ -58,7 +58,7 @@ export const selectorCommands = {
 type CommandOf<Type> = CommandIn<typeof selectorCommands, Type>;
 
 export function selectorId({ project = "", label = "" }: VolumeSelector): string {
-  return chunkKey(Buffer.from(`${project} ${label}`)).toString("hex", 0, 16);
+  return blake3(Buffer.from(`${project} ${label}`)).toString("hex", 0, 16);
 }
 
 function setSelectorSchedule(

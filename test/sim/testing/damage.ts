@@ -88,10 +88,10 @@ export async function readSlices(cluster: SimCluster, brick: BrickNumber): Promi
   for (const data of cluster.disk.grains.values()) {
     const key = chunkKey(data);
     if (!isSliced(data.length) || !store.chunks.has(key)) continue;
-    const asked = Promise.resolve(store.chunks.slices.read(key, 2, 1));
+    const asked = Promise.resolve(store.chunks.slices.read(key, 1, 1));
     const read = await cluster.world.complete(asked);
     assert(read.ok && isOutboardOf(read.outboard, key), "a slice has its chunk's outboard");
-    assert(areSlicesOf(read.outboard, 2, read.bytes), "a slice agrees with it");
+    assert(areSlicesOf(read.outboard, 1, read.bytes), "a slice agrees with it");
   }
 }
 

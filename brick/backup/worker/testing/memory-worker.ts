@@ -1,4 +1,4 @@
-import { chunkKey } from "../../../chunk/key.ts";
+import { blake3 } from "../../../blake3.ts";
 import { grainsPerShardRun } from "../../../cluster/cluster-state.ts";
 import { keptBy } from "../../../cluster/records/keep-rule.ts";
 import { grainState, type SnapshotSource } from "../../../cluster/snapshot-source.ts";
@@ -132,7 +132,7 @@ export class MemoryWorker implements BackupWorker {
       run.signal.throwIfAborted();
       const sorted = [...content].sort(([a], [b]) => a - b);
       const parts = sorted.flatMap(([grain, bytes]) => [Buffer.from(`${grain} `), bytes]);
-      const digest = chunkKey([Buffer.from(`${source.sizeBytes} `), ...parts]).toString("hex");
+      const digest = blake3([Buffer.from(`${source.sizeBytes} `), ...parts]).toString("hex");
       const { id, takenMs } = run.snapshot;
       const about = {
         digest,

@@ -1,13 +1,10 @@
-import { giveBack, lend, lentPart } from "../../memory/lent-memory.ts";
-import { PartsCursor } from "../../memory/parts.ts";
+import { giveBack, lend, lentPart, offsetInPage, pageBytes } from "../../memory/lent-memory.ts";
+import { PartsCursor, totalBytes } from "../../memory/parts.ts";
 import { MiB } from "../../sizes.ts";
 import { DiskError, type DiskFile } from "../platform.ts";
-import { addressOf } from "./c-library-io.ts";
 
-/** O_DIRECT needs offsets, lengths and memory addresses that are multiples of this. */
-const pageBytes = 4096;
-/** A write is copied into pieces of this size, whose memory the pool can reuse. */
-const pieceBytesMax = MiB - pageBytes;
+/** Unaligned data are copied into pieces of this size, whose memory the pool can reuse. */
+const pieceBytesMax = MiB;
 
 /** A file opened with O_DIRECT: reads and writes whole pages in aligned memory. */
 interface DirectFile extends DiskFile {
@@ -31,7 +28,7 @@ export class UncachedFile implements DiskFile {
   async read(offsetBytes: number, lengthBytes: number): Promise<Buffer> {
     if (lengthBytes === 0) return Buffer.alloc(0);
     const skippedBytes = offsetBytes % pageBytes;
-    const pages = lendPages(Math.ceil((skippedBytes + lengthBytes) / pageBytes) * pageBytes);
+    const pages = lend(Math.ceil((skippedBytes + lengthBytes) / pageBytes) * pageBytes);
     try {
       const count = await this.#direct.readInto(offsetBytes - skippedBytes, pages);
       return lentPart(pages, skippedBytes, Math.min(count, skippedBytes + lengthBytes));
@@ -42,18 +39,17 @@ export class UncachedFile implements DiskFile {
   }
 
   async write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void> {
-    let lengthBytes = 0;
-    for (const buffer of buffers) lengthBytes += buffer.length;
+    const lengthBytes = totalBytes(buffers);
     const isAligned = offsetBytes % pageBytes === 0 && lengthBytes % pageBytes === 0;
     if (!isAligned) return this.#cached.write(offsetBytes, buffers);
-    const pieces = alignedCopy(buffers, lengthBytes);
+    const copy = buffers.every(isWholePages) ? null : alignedCopy(buffers, lengthBytes);
     try {
-      await this.#direct.write(offsetBytes, pieces);
+      await this.#direct.write(offsetBytes, copy ?? buffers);
     } catch (error) {
       if (!isRefused(error)) throw error;
       await this.#cached.write(offsetBytes, buffers);
     } finally {
-      for (const piece of pieces) giveBack(piece);
+      for (const piece of copy ?? []) giveBack(piece);
     }
   }
 
@@ -84,18 +80,15 @@ function isRefused(error: unknown): boolean {
   return error instanceof DiskError && error.code === "EINVAL";
 }
 
-/** Memory from the pool that begins at a page boundary. */
-function lendPages(lengthBytes: number): Buffer {
-  const memory = lend(lengthBytes + pageBytes);
-  const from = Number(-addressOf(memory) & BigInt(pageBytes - 1));
-  return lentPart(memory, from, from + lengthBytes);
+function isWholePages(bytes: Buffer): boolean {
+  return bytes.length % pageBytes === 0 && offsetInPage(bytes) === 0;
 }
 
 function alignedCopy(buffers: readonly Buffer[], lengthBytes: number): Buffer[] {
   const cursor = new PartsCursor(buffers);
   const pieces: Buffer[] = [];
   for (let copied = 0; copied < lengthBytes; copied += pieceBytesMax) {
-    const piece = lendPages(Math.min(pieceBytesMax, lengthBytes - copied));
+    const piece = lend(Math.min(pieceBytesMax, lengthBytes - copied));
     let at = 0;
     for (const part of cursor.take(piece.length)!) at += part.copy(piece, at);
     pieces.push(piece);
