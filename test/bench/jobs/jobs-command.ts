@@ -10,14 +10,15 @@ import {
   UsageError,
   wholeNumberSchema,
 } from "../../../tools/endisk/command-line/options.ts";
-import { table } from "../../../tools/endisk/command-line/table.ts";
-import { type BenchResult, resultHeads, resultRows } from "../results/measured.ts";
+import type { BenchResult } from "../results/measured.ts";
 import { drawPlots } from "../results/plot.ts";
 import { type JobSet, jobSets, jobsOf } from "./jobs.ts";
 import { pairedProgram } from "./paired-run-io.ts";
-import { copiesOf, type JobsPlan, runJobs } from "./run-jobs.ts";
+import { copiesOf, type JobsPlan, resultTables, runJobs } from "./run-jobs.ts";
 
 const picturesDefault = "docs/pictures";
+/** An OSD takes no budget as small as the default of a brick, so both get this one. */
+const memoryBesideCeph = "1GiB";
 
 type Given = Record<string, string> & {
   tgt: boolean;
@@ -45,7 +46,10 @@ export function addJobs(bench: Command): void {
       "part of each volume that the jobs use (default: 2GiB for the standard set, else 512MiB)",
     )
     .option("--capacity <SIZE>", "space that each brick offers", "8GiB")
-    .option("--memory <SIZE>", "memory budget of each brick and OSD (default: their own)")
+    .option(
+      "--memory <SIZE>",
+      `memory budget of each brick and OSD (default: ${memoryBesideCeph} with --ceph, else a brick's own)`,
+    )
     .option(
       "--peer-encryption <on|off>",
       "encrypt traffic between bricks, but not that of the build in --against (default: off)",
@@ -54,9 +58,16 @@ export function addJobs(bench: Command): void {
     .option("--ceph", "also measure Ceph by librbd, with one OSD for each brick")
     .addOption(
       new Option(
+        "--encrypted [REGEX]",
+        "also measure END with encrypted volumes and traffic, in the jobs that match",
+      ).preset("."),
+    )
+    .option("--beside <DIR>", "also measure the checkout in DIR, in turn with the other targets")
+    .addOption(
+      new Option(
         "--against <DIR>",
         "compare this build with the checkout in DIR; both run at the same time",
-      ).conflicts(["ceph", "stages", "json", "plot", "from", "compare"]),
+      ).conflicts(["ceph", "encrypted", "beside", "stages", "json", "plot", "from", "compare"]),
     )
     .option("--stages", "show how long each step of a read and a write takes")
     .option("--json <FILE>", "write the results to FILE")
@@ -68,7 +79,7 @@ export function addJobs(bench: Command): void {
       const plot = given.plot === true ? picturesDefault : (given.plot ?? null);
       if (given.from !== undefined) {
         const result = readResult(given.from);
-        say(table(resultHeads, resultRows(result.measured, null)));
+        say(resultTables(result.measured, null));
         if (plot !== null) draw(plot, result);
         return;
       }
@@ -98,11 +109,15 @@ function planOf(given: Given): JobsPlan {
         `${bricks} bricks of ${given.capacity}`,
     );
   }
+  const jobs = jobsOf(set, new RegExp(given.only!));
+  const encrypted = given.encrypted === undefined ? [] : jobsOf(set, new RegExp(given.encrypted));
+  const memory = given.memory ?? (given.ceph === true ? memoryBesideCeph : undefined);
   return {
     bricks,
     sessions,
     volumes,
-    jobs: jobsOf(set, new RegExp(given.only!)),
+    jobs,
+    encryptedJobs: jobs.filter((job) => encrypted.includes(job)),
     seconds: count("--seconds", given.seconds, 9999),
     warmUpSeconds: count("--warm-up", given.warmUp, 9999),
     rounds: count("--rounds", given.rounds, 99),
@@ -112,8 +127,9 @@ function planOf(given: Given): JobsPlan {
     tgt: given.tgt,
     ceph: given.ceph === true,
     against: given.against === undefined ? null : pairedProgram(given.against),
+    beside: given.beside === undefined ? null : pairedProgram(given.beside, "--beside"),
     stages: given.stages === true,
-    memory: parseOptional("--memory", given.memory, sizeSchema),
+    memory: parseOptional("--memory", memory, sizeSchema),
     peerEncryption: parseOptional("--peer-encryption", given.peerEncryption, z.enum(["on", "off"])),
     before: given.compare === undefined ? null : readResult(given.compare).measured,
     profile: given.profile === undefined ? null : resolve(given.profile),

@@ -60,6 +60,14 @@ test("every job of the standard set uses new data, and its last one reads after 
   assert.deepEqual(patterns, ["randwrite", "randrw", "read"]);
 });
 
+test("the cold and the warm write of the standard set send the same commands", () => {
+  const [cold, warm] = jobsOf("standard", /warm/);
+  const commandsOf = (job: Job) =>
+    argumentsOf(job).filter((argument) => !/^--(io_size|time_based|runtime)/.test(argument));
+  assert.deepEqual(commandsOf(warm!), commandsOf(cold!));
+  assert.ok(cold!.isTimed && warm!.warmUpPasses! > 0);
+});
+
 test("Ceph is reached by librbd, not by iSCSI", () => {
   const [job] = jobSets.standard;
   const given = fioArguments({

@@ -23,6 +23,10 @@ export interface Job {
   isUnique?: boolean;
   /** Also measure the same writes directly on the disk, as a baseline. */
   rawDisk?: boolean;
+  /** Also measure the same writes on bare processes, as the least CPU time that they can take. */
+  hasFloor?: boolean;
+  /** The warm-up writes the range this many times, so that fast and slow targets get equal data. */
+  warmUpPasses?: number;
   /**
    * If set, the job only fills the volume and is not measured. It writes its range this many times.
    */
@@ -59,11 +63,15 @@ export const mix = { name: "16 KiB mix 70/30", pattern: "randrw", blockBytes: 16
 /**
  * A volume in use, with data that nothing can deduplicate and that outgrow the caches. The order
  * matters: the last job reads what the small writes have left, as a nightly backup does.
+ *
+ * The fill meets new processes, which compile their code during the first 2 GiB. With the default
+ * span, the warm write is measured after 3 GiB.
  */
 const standardJobs: readonly Job[] = [
-  { ...fillJob, depth: 16, isTimed: true },
+  { ...fillJob, name: "fill, cold", depth: 16, isTimed: true },
   ...atDepths(wholeRead, 16),
   ...atDepths(randomRead, 1, 32),
+  { ...longWrite, name: `${longWrite.name}, warm`, depth: 16, warmUpPasses: 0.5, hasFloor: true },
   ...atDepths({ ...longWrite, rawDisk: true }, 1),
   ...atDepths({ ...randomWrite, rawDisk: true }, 1),
   ...atDepths(randomWrite, 32),

@@ -4,7 +4,7 @@ import type { Samples } from "../targets/prometheus.ts";
 import type { Target } from "../targets/target.ts";
 import { runFio } from "./fio.ts";
 import type { Job } from "./jobs.ts";
-import { cpuSeconds, diskBytes, memoryBytes } from "./process-cost.ts";
+import { cpuSeconds, diskBytes, mainThreadSeconds, memoryBytes } from "./process-cost.ts";
 
 export interface JobOptions {
   readonly fio: string;
@@ -25,25 +25,32 @@ export async function runJob(
 ): Promise<Measured | null> {
   const { urls, cephConfiguration } = subject;
   const run = { fio, urls, cephConfiguration, job, spanBytes, seconds };
-  if (job.prepares === undefined) await runFio({ ...run, seconds: warmUpSeconds, warmsUp: true });
-  else if (job.isTimed !== true) {
+  if (job.warmUpPasses !== undefined) {
+    await runFio({ ...run, job: { ...job, prepares: job.warmUpPasses }, warmsUp: true });
+  } else if (job.prepares === undefined) {
+    await runFio({ ...run, seconds: warmUpSeconds, warmsUp: true });
+  } else if (job.isTimed !== true) {
     await runFio(run);
     return null;
   }
   const pids = subject.pids();
+  const gateways = subject.gatewayPids?.() ?? [];
   const scrapes = await subject.scrape();
-  const before = { cpu: cpuSeconds(pids), disk: diskBytes() };
+  const before = { cpu: cpuSeconds(pids), gateway: mainThreadSeconds(gateways), disk: diskBytes() };
   const result = await runFio(run);
   const spent = cpuSeconds(pids) - before.cpu;
+  const gatewaySpent = mainThreadSeconds(gateways) - before.gateway;
   const written = diskBytes() - before.disk;
   const scrapesAfter = await subject.scrape();
   const { writtenBytes, writeCount, commandCount, maxUs, ...figures } = result;
+  const usPerCommand = (spentSeconds: number) => (spentSeconds * 1e6) / Math.max(1, commandCount);
   return {
     target: subject.name,
     job: job.name,
     depth: job.depth,
     ...figures,
-    cpuUsPerCommand: (spent * 1e6) / Math.max(1, commandCount),
+    cpuUsPerCommand: usPerCommand(spent),
+    gatewayUsPerCommand: gateways.length === 0 ? null : usPerCommand(gatewaySpent),
     memoryBytes: memoryBytes(pids),
     diskBytesPerByte: writtenBytes === 0 ? null : written / writtenBytes,
     flushesPerWrite: flushesPerWrite(result, scrapes, scrapesAfter),

@@ -23,13 +23,13 @@ interface PairedRun extends JobOptions {
 }
 
 /** Returns the path of another checkout's `endisk`. Throws if its packages are not installed. */
-export function pairedProgram(folder: string): string {
+export function pairedProgram(folder: string, option = "--against"): string {
   const program = resolve(folder, "tools/bin/endisk");
   if (!existsSync(program)) {
-    throw new UsageError(`--against: ${folder} is no checkout of END: it has no tools/bin/endisk`);
+    throw new UsageError(`${option}: ${folder} is no checkout of END: it has no tools/bin/endisk`);
   }
   if (!existsSync(resolve(folder, "node_modules"))) {
-    throw new UsageError(`--against: ${folder} has no node_modules: run npm ci there`);
+    throw new UsageError(`${option}: ${folder} has no node_modules: run npm ci there`);
   }
   return program;
 }

@@ -7,9 +7,18 @@ const ticksPerSecond = Number(execFileSync("getconf", ["CLK_TCK"], { encoding: "
 
 /** User and system time of all threads. */
 export function cpuSeconds(pids: readonly number[]): number {
+  return secondsIn(pids.map((pid) => `/proc/${pid}/stat`));
+}
+
+/** User and system time of the thread that runs each process's event loop. */
+export function mainThreadSeconds(pids: readonly number[]): number {
+  return secondsIn(pids.map((pid) => `/proc/${pid}/task/${pid}/stat`));
+}
+
+function secondsIn(statPaths: readonly string[]): number {
   let ticks = 0;
-  for (const pid of pids) {
-    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
+  for (const path of statPaths) {
+    const stat = readFileSync(path, "latin1");
     // The command name in parentheses may contain spaces, so count fields after it.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     ticks += Number(fields[11]) + Number(fields[12]);

@@ -2,7 +2,7 @@ import fs from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { MiB } from "../../../brick/sizes.ts";
-import type { Measured } from "../results/measured.ts";
+import { figuresOfTimes, type Measured } from "../results/measured.ts";
 import type { Job } from "./jobs.ts";
 import { waitForQuietDisk } from "./quiet-disk-io.ts";
 
@@ -56,18 +56,11 @@ export async function measureRawDisk(
     };
     await Promise.all(Array.from({ length: depth }, writeOn));
     const { user, system } = process.cpuUsage(cpuBefore);
-    tookMs.sort((a, b) => a - b);
-    const quantileUs = (part: number) => tookMs[Math.floor(part * (tookMs.length - 1))]! * 1000;
-    const iops = tookMs.length / seconds;
     return {
       target: rawDiskName,
       job: name,
       depth,
-      iops,
-      megabytesPerSecond: (iops * blockBytes) / 1e6,
-      p50Us: quantileUs(0.5),
-      p99Us: quantileUs(0.99),
-      p999Us: quantileUs(0.999),
+      ...figuresOfTimes(tookMs, { blockBytes, seconds }),
       clientCpuPercent: 0,
       cpuUsPerCommand: (user + system) / tookMs.length,
       memoryBytes: 0,

@@ -1,6 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Measured, median, mediansOf, resultRows } from "./measured.ts";
+import { MiB } from "../../../brick/sizes.ts";
+import {
+  figuresOfTimes,
+  type Measured,
+  median,
+  mediansOf,
+  resultHeads,
+  resultRows,
+} from "./measured.ts";
+import { memoryText, ratioTable } from "./summary.ts";
 
 const result = (more: Partial<Measured>): Measured => ({
   target: "END",
@@ -61,4 +70,53 @@ test("each result row shows its ratio to tgtd, to Ceph and to an earlier run", (
       ["", "", ""],
     ],
   );
+});
+
+test("the gateway's time is a median, and is blank for a target without a gateway", () => {
+  const rounds = [40, 10, 20].map((gatewayUsPerCommand) => result({ gatewayUsPerCommand }));
+  const rows = resultRows(mediansOf([...rounds, result({ target: "Ceph" })]), null);
+  const cells = rows.map((row) => row[resultHeads.indexOf("gateway")]);
+  assert.deepEqual(cells, ["20", ""]);
+});
+
+test("latencies in any order give rates and percentiles", () => {
+  const tookMs = Array.from({ length: 1000 }, (_, at) => 1000 - at);
+  assert.deepEqual(figuresOfTimes(tookMs, { blockBytes: 4000, seconds: 2 }), {
+    iops: 500,
+    megabytesPerSecond: 2,
+    p50Us: 500_000,
+    p99Us: 990_000,
+    p999Us: 999_000,
+  });
+});
+
+test("ratios compare rates, but CPU time with the floor, and only what was measured", () => {
+  const { heads, rows } = ratioTable([
+    result({}),
+    result({ target: "encrypted", iops: 60 }),
+    result({ target: "Ceph", iops: 80 }),
+    result({ depth: 32 }),
+    result({ job: "write" }),
+    result({ job: "write", target: "floor", cpuUsPerCommand: 20 }),
+  ]);
+  assert.deepEqual(heads.slice(2), [
+    "END/Ceph",
+    "encrypted/Ceph",
+    "encrypted/END",
+    "CPU END/floor",
+  ]);
+  assert.deepEqual(rows, [
+    ["read", "1", "1.25", "0.75", "0.60", ""],
+    ["write", "1", "", "", "", "2.50"],
+  ]);
+});
+
+test("the memory of a target is the most after any job", () => {
+  const text = memoryText([
+    result({ memoryBytes: 9 * MiB }),
+    result({ job: "write", memoryBytes: 7 * MiB }),
+    result({ target: "Ceph", memoryBytes: 8 * MiB }),
+    result({ target: "disk", memoryBytes: 0 }),
+  ]);
+  assert.equal(text, "END 9 MiB, Ceph 8 MiB");
 });

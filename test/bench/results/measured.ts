@@ -8,6 +8,8 @@ export interface Measured
   depth: number;
   /** CPU time of all processes of the target. */
   cpuUsPerCommand: number;
+  /** The part of that time on the gateway's main thread; null for targets without a gateway. */
+  gatewayUsPerCommand?: number | null;
   memoryBytes: number;
   /** Bytes written to disk for each byte that the client wrote; null for reads. */
   diskBytesPerByte: number | null;
@@ -29,6 +31,23 @@ export interface BenchResult {
   measured: Measured[];
 }
 
+/** The rates and percentiles of commands that the bench has timed without fio. */
+export function figuresOfTimes(
+  tookMs: readonly number[],
+  { blockBytes, seconds }: { blockBytes: number; seconds: number },
+): Pick<Measured, "iops" | "megabytesPerSecond" | "p50Us" | "p99Us" | "p999Us"> {
+  const sorted = tookMs.toSorted((a, b) => a - b);
+  const quantileUs = (part: number) => sorted[Math.floor(part * (sorted.length - 1))]! * 1000;
+  const iops = sorted.length / seconds;
+  return {
+    iops,
+    megabytesPerSecond: (iops * blockBytes) / 1e6,
+    p50Us: quantileUs(0.5),
+    p99Us: quantileUs(0.99),
+    p999Us: quantileUs(0.999),
+  };
+}
+
 /** One result for each job and target, with the median of each figure. */
 export function mediansOf(rounds: readonly Measured[]): Measured[] {
   const byJob = Map.groupBy(rounds, jobAndTarget);
@@ -46,6 +65,7 @@ export function mediansOf(rounds: readonly Measured[]): Measured[] {
       p99Us: of((result) => result.p99Us),
       p999Us: of((result) => result.p999Us),
       cpuUsPerCommand: of((result) => result.cpuUsPerCommand),
+      gatewayUsPerCommand: known((result) => result.gatewayUsPerCommand ?? null),
       memoryBytes: Math.max(...same.map((result) => result.memoryBytes)),
       diskBytesPerByte: known((result) => result.diskBytesPerByte),
       flushesPerWrite: known((result) => result.flushesPerWrite ?? null),
@@ -100,6 +120,7 @@ export const resultHeads = [
   "p99 us",
   "p99.9 us",
   "us/cmd",
+  "gateway",
   "MiB",
   "disk",
   "flush",
@@ -125,6 +146,7 @@ export function resultRows(
       Math.round(row.p99Us),
       Math.round(row.p999Us),
       Math.round(row.cpuUsPerCommand),
+      row.gatewayUsPerCommand?.toFixed(0) ?? "",
       Math.round(row.memoryBytes / MiB),
       row.diskBytesPerByte === null ? "" : row.diskBytesPerByte.toFixed(2),
       row.flushesPerWrite?.toFixed(2) ?? "",

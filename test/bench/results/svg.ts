@@ -28,7 +28,7 @@ const barPx = 13;
 const groupGapPx = 9;
 const headPx = 58;
 const footPx = 12;
-const colors = ["#2b6cb0", "#a0aec0", "#dd6b20", "#2f855a"];
+const colors = ["#2b6cb0", "#a0aec0", "#dd6b20", "#2f855a", "#6b46c1", "#b7791f", "#c53030"];
 
 export function barChart(chart: BarChart): string {
   const { title, unit, series, groups } = chart;

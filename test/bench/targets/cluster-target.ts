@@ -47,6 +47,7 @@ export function clusterTarget(cluster: RealCluster, plan: ClusterPlan): Target {
       cluster.url((volume % plan.bricks) + 1, volumeName(volume)),
     ),
     pids: () => bricks.map((number) => cluster.pid(number)),
+    gatewayPids: () => bricks.slice(0, plan.volumes).map((number) => cluster.pid(number)),
     snapshots: {
       take: (name) => cluster.callApi("POST /v1/snapshots", { name, volumes: volumeNames(plan) }),
       remove: (name) => cluster.callApi("POST /v1/snapshots/{name}/delete", { name }),

@@ -13,6 +13,8 @@ export interface Target {
     remove(name: string): Promise<unknown>;
   };
   pids(): number[];
+  /** The bricks that serve a volume. Only END has them. */
+  gatewayPids?(): number[];
   /** The metrics of each brick. Empty for targets other than END. */
   scrape(): Promise<Samples[]>;
 }
