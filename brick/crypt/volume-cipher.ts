@@ -1,9 +1,10 @@
 import type { VolumeRecord } from "../cluster/cluster-state.ts";
 import type { Extent } from "../map/table/grain.ts";
+import { giveBack, type LentMemory, lend, lentBytesMin } from "../memory/lent-memory.ts";
 import { sectorBytes, sectorsPerGrain } from "../sizes.ts";
 import type { Piece } from "../volume/piece.ts";
 import { shortDomain } from "./key-file.ts";
-import { wholeUnits, type Xts } from "./xts.ts";
+import { type Allocate, wholeUnits, type Xts } from "./xts.ts";
 
 /** Provides volume ciphers to gateways, and replaces keys for SCSI SANITIZE. */
 export interface CipherSource {
@@ -48,15 +49,17 @@ export class VolumeCipher {
   }
 
   /** Encrypts the per-grain pieces of a write. A piece without data means zeros, and stays so. */
-  seal(pieces: readonly Piece[]): Piece[] {
-    return pieces.map((piece) => this.#sealPiece(piece));
+  seal(pieces: readonly Piece[], allocate?: Allocate): Piece[] {
+    return pieces.map((piece) => this.#sealPiece(piece, allocate));
   }
 
-  #sealPiece(piece: Piece): Piece {
-    if (piece.group !== undefined) return { ...piece, group: this.seal(piece.group), plain: piece };
+  #sealPiece(piece: Piece, allocate?: Allocate): Piece {
+    if (piece.group !== undefined) {
+      return { ...piece, group: this.seal(piece.group, allocate), plain: piece };
+    }
     if (piece.data === null) return piece;
     const firstSector = piece.grain * sectorsPerGrain + piece.firstSector;
-    const data = [this.#xts.encrypt(firstSector, piece.data)];
+    const data = [this.#xts.encrypt(firstSector, piece.data, allocate)];
     return { ...piece, data, keyDomain: this.domain, plain: piece };
   }
 
@@ -69,6 +72,7 @@ export class VolumeCipher {
     { firstSector: from, endSector: to }: Wanted,
     stored: Buffer,
     fromBytes: number,
+    allocate?: Allocate,
   ): Buffer | null {
     const range = chunkRangeOf(extent);
     if (extent.keyDomain !== this.domain) return null;
@@ -77,10 +81,26 @@ export class VolumeCipher {
     const end = start + (units.endSector - units.firstSector) * sectorBytes;
     if (start < 0 || end > stored.length) return null;
     const firstSector = grain * sectorsPerGrain + units.firstSector;
-    const plain = this.#xts.decrypt(firstSector, stored.subarray(start, end));
+    const plain = this.#xts.decrypt(firstSector, stored.subarray(start, end), allocate);
     const skipBytes = (from - units.firstSector) * sectorBytes;
     return plain.subarray(skipBytes, skipBytes + (to - from) * sectorBytes);
   }
+}
+
+/**
+ * Cuts the results of a large command from one pooled buffer, which `memory` gives back. A read may
+ * decrypt more than it returns, so a result that does not fit gets memory of its own.
+ */
+export function pooledIn(memory: LentMemory | null, commandBytes: number): Allocate {
+  if (memory === null || commandBytes < lentBytesMin) return Buffer.allocUnsafe;
+  const pooled = lend(commandBytes);
+  memory.add(() => giveBack(pooled));
+  let usedBytes = 0;
+  return (lengthBytes) => {
+    if (usedBytes + lengthBytes > commandBytes) return Buffer.allocUnsafe(lengthBytes);
+    usedBytes += lengthBytes;
+    return pooled.subarray(usedBytes - lengthBytes, usedBytes);
+  };
 }
 
 /**

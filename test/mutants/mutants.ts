@@ -3,6 +3,7 @@ import { attackMutants } from "./attack-mutants.ts";
 import { backupMutants } from "./backup-mutants.ts";
 import { backupStateMutants } from "./backup-state-mutants.ts";
 import { changeMutants } from "./change-mutants.ts";
+import { cipherMutants } from "./cipher-mutants.ts";
 import { codeRuleMutants } from "./code-rule-mutants.ts";
 import { codeUpkeepMutants } from "./code-upkeep-mutants.ts";
 import { codedReadMutants } from "./coded-read-mutants.ts";
@@ -119,6 +120,7 @@ export const mutants: readonly Mutant[] = [
   ...notifyMutants,
   ...scaleMutants,
   ...walkMutants,
+  ...cipherMutants,
   ...secretMutants,
   ...siteMutants,
   ...mirrorMutants,

@@ -1,4 +1,4 @@
-import { cFunction } from "../../brick/platform/linux/c-library-io.ts";
+import { cFunction } from "../../brick/platform/linux/c-function.ts";
 
 /**
  * Tells systemd that a brick is ready, how it is, and that its event loop still runs

@@ -5,7 +5,7 @@ import { constants, setPriority } from "node:os";
 import { join } from "node:path";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import type { SnapshotSource } from "../../cluster/snapshot-source.ts";
-import { cFunction } from "../../platform/linux/c-library-io.ts";
+import { cFunction } from "../../platform/linux/c-function.ts";
 import { openRealKv } from "../../platform/linux/kv-io.ts";
 import { realClock } from "../../platform/linux/platform-io.ts";
 import type { Kv } from "../../platform/platform.ts";

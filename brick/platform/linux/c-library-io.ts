@@ -1,24 +1,13 @@
 import { getSystemErrorMessage, getSystemErrorName } from "node:util";
 import koffi from "koffi";
-import { KiB } from "../../sizes.ts";
 import { DiskError, isNoSpace } from "../platform.ts";
+import { cFunction } from "./c-function.ts";
 
 /**
  * C library functions that Node does not offer. glibc has all of them. Callers can do without those
  * that another library lacks, except for the lock.
  */
 
-// Keep koffi's (FFI) memory blocks small: these calls pass only numbers and existing buffers.
-const blockBytes = 64 * KiB;
-koffi.config({
-  sync_stack_size: blockBytes,
-  sync_heap_size: blockBytes,
-  async_stack_size: blockBytes,
-  async_heap_size: blockBytes,
-  resident_async_pools: 1,
-});
-
-const library = koffi.load(null);
 const fallocate = cFunction("int fallocate(int file, int mode, int64_t offset, int64_t length)");
 const mallocTrim = cFunction("int malloc_trim(size_t pad)");
 const flock = cFunction("int flock(int file, int operation)");
@@ -157,13 +146,4 @@ export function threadSleepCount(): number {
 /** Returns unused heap memory to the operating system, which malloc would otherwise keep. */
 export function trimHeap(): void {
   mallocTrim?.(0);
-}
-
-/** A function of the C library, or null if this one lacks it. */
-export function cFunction(declaration: string) {
-  try {
-    return library.func(declaration);
-  } catch {
-    return null;
-  }
 }

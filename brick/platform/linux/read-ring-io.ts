@@ -1,6 +1,7 @@
 import koffi from "koffi";
 import { assert } from "../../assert.ts";
-import { addressOf, cError, cFunction } from "./c-library-io.ts";
+import { cFunction } from "./c-function.ts";
+import { addressOf, cError } from "./c-library-io.ts";
 
 /**
  * Disk reads by Linux's io_uring (io_uring(7)), which Node.js does not offer. A read on a thread

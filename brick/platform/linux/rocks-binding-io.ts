@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import koffi from "koffi";
-import { cFunction } from "./c-library-io.ts";
+import { cFunction } from "./c-function.ts";
 
 /**
  * The npm package of RocksDB has one binary for Linux, and it needs x86-64-v3: on an older

@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { bytesOf, makeBench, makeCluster } from "../../../test/testing/volume/gateway-bench.ts";
 import { fillWith } from "../../../test/testing/volume/sector-model.ts";
+import { LentMemory } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
+import { VolumeTask } from "../volume.ts";
 
 /** Tests partial chunk reads, whose boundaries need not line up with the encryption units. */
 
@@ -32,4 +34,20 @@ test("any part of an encrypted chunk reads correctly, even after partial overwri
       }
     }
   }
+});
+
+test("a large encrypted read keeps its pooled memory until it is released", async () => {
+  const { cluster, gateway } = makeBench(makeCluster(3, sealed), noCache);
+  const model = fillWith(9, 512);
+  const task = new VolumeTask();
+  task.memory = new LentMemory();
+  assert.deepEqual(await cluster.time.until(gateway.write(0, [model], { task })), { ok: true });
+  // Both ends lie within units, so more is decrypted than the pooled buffer holds.
+  const read = await cluster.time.until(gateway.read(sectorBytes, 3 * grainBytes));
+  assert.ok(read.ok);
+  assert.ok(
+    Buffer.concat(read.buffers).equals(model.subarray(sectorBytes, sectorBytes + 3 * grainBytes)),
+  );
+  read.release?.();
+  assert.equal(read.buffers[0]!.length, 0);
 });

@@ -1,7 +1,8 @@
 import { grainsPerShardRun, shardOf } from "../../cluster/cluster-state.ts";
+import { pooledIn } from "../../crypt/volume-cipher.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
-import type { LentMemory } from "../../memory/lent-memory.ts";
+import { LentMemory, lentBytesMin } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { lossName } from "../chunks/fetch-outcome.ts";
@@ -461,12 +462,20 @@ export class Reads implements ChunkReceiver {
   #partReady(read: Reading): void {
     read.missing -= 1;
     if (read.missing > 0 || read.answered) return;
+    const { cipher } = this.#attached;
+    const plain = cipher !== null && read.lengthBytes >= lentBytesMin ? new LentMemory() : null;
+    const allocate = pooledIn(plain, read.lengthBytes);
     const buffers: Buffer[] = [];
     for (const part of read.parts) {
-      if (!assemble(part, this.#attached.cipher, buffers)) {
+      if (!assemble(part, cipher, buffers, allocate)) {
         read.fail(unavailable(`the map record of grain ${part.grain} does not fit its chunk`));
         return;
       }
+    }
+    if (plain !== null) {
+      // The answer no longer refers to the chunks.
+      for (const memory of read.memories.splice(0)) memory.release();
+      read.memories.push(plain);
     }
     // Check the lease last: a newer gateway may have written since the look-ups.
     this.#attached.whenLeased(() => read.answer(resultOf(read, buffers)));

@@ -1,4 +1,5 @@
 import { copiesNeeded } from "../../cluster/placement/redundancy.ts";
+import { pooledIn } from "../../crypt/volume-cipher.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 import { stage } from "../../metrics/stage-times.ts";
@@ -243,7 +244,7 @@ class WriteOperation extends Operation implements PieceCommand {
 
   /** Asks the command for its next pieces to write, which may arrive synchronously or later. */
   #takePieces(): void {
-    const { source } = this.#change;
+    const { source, lengthBytes } = this.#change;
     if (source.exhausted) return;
     let isWithinCall = true;
     this.#state = "taking";
@@ -252,7 +253,7 @@ class WriteOperation extends Operation implements PieceCommand {
         if (this.#state !== "taking") return;
         this.#state = "writing";
         const { cipher } = this.attached;
-        this.#pieces = cipher === null ? pieces : cipher.seal(pieces);
+        this.#pieces = cipher?.seal(pieces, pooledIn(this.memory, lengthBytes)) ?? pieces;
         this.#pieceNext = 0;
         if (isWithinCall) return;
         this.#startPieces();

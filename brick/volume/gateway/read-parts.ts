@@ -1,5 +1,6 @@
 import { keyEquals } from "../../chunk/key.ts";
 import { rangeToDecrypt, type VolumeCipher } from "../../crypt/volume-cipher.ts";
+import type { Allocate } from "../../crypt/xts.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
@@ -136,6 +137,7 @@ export function assemble(
   part: Pick<Part, "grain" | "firstSector" | "endSector" | "extents" | "chunks">,
   cipher: VolumeCipher | null,
   into: Buffer[],
+  allocate?: Allocate,
 ): boolean {
   let at = part.firstSector;
   for (let index = 0; index < part.extents.length; index += 1) {
@@ -147,7 +149,7 @@ export function assemble(
     at = to;
     if (cipher !== null) {
       const wanted = { firstSector: from, endSector: to };
-      const plain = cipher.open(part.grain, extent, wanted, bytes, fromBytes);
+      const plain = cipher.open(part.grain, extent, wanted, bytes, fromBytes, allocate);
       if (plain === null) return false;
       into.push(plain);
       continue;

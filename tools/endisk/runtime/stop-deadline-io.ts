@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { cFunction } from "../../../brick/platform/linux/c-library-io.ts";
+import { cFunction } from "../../../brick/platform/linux/c-function.ts";
 import type { Log } from "../../../brick/platform/log-levels.ts";
 import { exitCode } from "../../exit-codes.ts";
 
