@@ -77,6 +77,7 @@ const unusedLibraryFiles = new RegExp(
     String.raw`/node-linux-\w+/(?:include|share)$`,
     String.raw`/rocksdb/(?:deps|prebuilds\.zip|prebuilds/darwin-\w+)$`,
     "/(?:koffi/(?:doc|vendor|lib)|zod/src|hash-wasm/(?:src|lib|scripts))$",
+    "/watr/(?:bin|dist|types)$",
     String.raw`/(?:musl_\w+|tests?|examples?|\.[\w.-]+)$`,
     String.raw`(?<!licen[cs]e)\.(?:md|map|[cm]?ts)$`,
   ].join("|"),
