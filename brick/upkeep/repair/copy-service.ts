@@ -61,6 +61,8 @@ export class CopyService {
   readonly #deps: ServiceDeps;
   readonly #pending = new Set<Pending>();
   #stepCount = 0;
+  /** The copies that have begun, which the store does not count as used yet. */
+  #inFlightBytes = 0;
   /** No step begins before this time. */
   #restEndMs = 0;
   #timer: TimerHandle | null = null;
@@ -167,19 +169,25 @@ export class CopyService {
 
   /** Copies chunks that have the same first source, which reads them in the order of its log. */
   async #copyTogether({ request, outcomes }: Pending, indexes: readonly number[]): Promise<void> {
-    const { freeBytes, capacityBytes } = this.#deps.store.space();
-    if (request.urgency === "raise" && freeBytes < raiseFreeShareMin * capacityBytes) {
+    const { calls, store } = this.#deps;
+    const { freeBytes, capacityBytes } = store.space();
+    const leftBytes = freeBytes - this.#inFlightBytes;
+    if (request.urgency === "raise" && leftBytes < raiseFreeShareMin * capacityBytes) {
       for (const at of indexes) outcomes[at] = "failed";
       return;
     }
     const wanted = indexes.map((at) => request.chunks[at]!);
     const [source] = wanted[0]!.sources;
     const keys = wanted.map(({ key }) => key);
-    const fetched = source === undefined ? null : await fetchChunks(this.#deps.calls, keys, source);
+    const bytes = wanted.reduce((sum, { chunkBytes }) => sum + chunkBytes, 0);
+    this.#inFlightBytes += bytes;
+    const fetched =
+      source === undefined ? null : await fetchChunks(calls, keys, source, store.chunks.slices);
     const kept = wanted.map(async (chunk, at) => {
       outcomes[indexes[at]!] = await this.#keep(chunk, fetched?.chunks[at] ?? "away");
     });
     await Promise.all(kept);
+    this.#inFlightBytes -= bytes;
     fetched?.release();
   }
 

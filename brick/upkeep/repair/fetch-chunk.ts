@@ -5,6 +5,7 @@ import {
   getStatus,
 } from "../../chunk/chunk-messages.ts";
 import { isIntact, placeOfName, rebuildFragment, siblingNames } from "../../chunk/fragment.ts";
+import type { OutboardKeeper } from "../../chunk/key.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
@@ -16,6 +17,7 @@ export function fetchChunks(
   calls: Calls,
   keys: readonly Buffer[],
   from: BrickNumber,
+  keeper: OutboardKeeper | null = null,
 ): Promise<{ chunks: Fetched[]; release(): void }> {
   return new Promise((resolve) => {
     calls.call(from, chunkGetMessage, encodeChunkGet(keys), chunkGetMessage.timeoutMs, (reply) => {
@@ -23,7 +25,7 @@ export function fetchChunks(
       const chunks = keys.map((key, at): Fetched => {
         const result = results?.[at];
         if (result === undefined) return "away";
-        const isGood = result.status === getStatus.found && isIntact(key, result.bytes);
+        const isGood = result.status === getStatus.found && isIntact(key, result.bytes, keeper);
         return isGood ? result.bytes : "without";
       });
       resolve({ chunks, release: () => reply.ok && reply.release?.() });
