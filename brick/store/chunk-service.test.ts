@@ -180,3 +180,11 @@ test("a brick serves the slices that a chunk has, of which the last may be short
     ]);
   }
 });
+
+test("a brick keeps the outboard of a chunk that it has received and verified", async (t) => {
+  const { store, ask } = await serviceOf(new SimWorld(10));
+  const expect = t.mock.method(store.chunks.slices, "expect");
+  const bytes = randomBytes(64 * KiB);
+  await ask(chunkPutMessage, encodeChunkPut(chunkKey(bytes), origin, bytes, 0));
+  assert.deepEqual(expect.mock.calls[0]?.arguments, [chunkKey(bytes), outboardOf(bytes)]);
+});

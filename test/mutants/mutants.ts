@@ -11,6 +11,7 @@ import { commandMutants } from "./command-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
 import { csiMutants } from "./csi-mutants.ts";
 import { cutMutants } from "./cut-mutants.ts";
+import { dataPathMutants } from "./data-path-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
 import { flattenMutants } from "./flatten-mutants.ts";
 import { formatMutants } from "./format-mutants.ts";
@@ -106,6 +107,7 @@ export const mutants: readonly Mutant[] = [
   ...storeMutants,
   ...releaseMutants,
   ...slotMutants,
+  ...dataPathMutants,
   ...compactionMutants,
   ...spaceMutants,
   ...statusMutants,

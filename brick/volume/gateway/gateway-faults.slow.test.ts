@@ -379,7 +379,8 @@ test("whole chunks on the local brick are read without a message, and verified",
     assert.deepEqual([own.ownReads, ...gets()], [1, 0, 0]);
     for (const [name, bytes] of own.chunks) own.chunks.set(name, Buffer.from(bytes).fill(0, 7, 9));
     assert.ok(bytesOf(await read(bench, 0, lengthBytes)).equals(data));
-    assert.deepEqual([own.ownReads, ...gets()], [2, 1, 1], "its own brick says so, another has it");
+    assert.deepEqual([own.ownReads, ...gets()], [2, 2, 1]);
+    assert.equal(own.checkedGets, 1, "the holder must learn of its damage");
   }
 });
 

@@ -1,4 +1,5 @@
 import {
+  asksForCheck,
   type ChunkPut,
   chunkGetMessage,
   chunkPutMessage,
@@ -44,6 +45,7 @@ export class FakeBrick {
   /** Enables synchronous local reads. Cached hash trees stay valid even if a chunk is damaged. */
   atHand = false;
   ownReads = 0;
+  checkedGets = 0;
   /** How long a local read of slices takes if it is not synchronous. */
   ownReadMs = 0;
   /** Each chunk's hash tree (outboard), computed when the chunk was stored. */
@@ -106,6 +108,7 @@ export class FakeBrick {
         if (bytes === undefined) return { status: getStatus.absent };
         return { status: getStatus.found, bytes };
       });
+      if (asksForCheck(body)) this.checkedGets += 1;
       reply(encodeChunkGetReply(results));
     });
     calls.serve(chunkSlicesMessage, (_from, body, reply) => {

@@ -1,0 +1,55 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+/** Each mutant breaks a rule that lets a brick hash each byte once, and copy none. */
+export const dataPathMutants: readonly Mutant[] = [
+  ...inFile("brick/chunk/outboard.test.ts", [
+    {
+      name: "data path: keys of outboards have no domain of their own",
+      file: "brick/blake3.ts",
+      text: "=> blake3(bytes, hasher)",
+      instead: "=> blake3(bytes)",
+      scenario: "keys agree with another implementation of BLAKE3, for every length of a chunk",
+    },
+    {
+      name: "data path: an empty reply passes for slices",
+      file: "brick/chunk/outboard.ts",
+      text: " || to === from",
+      instead: "",
+      scenario: "malformed slice hashes and slices are refused",
+    },
+  ]),
+  ...inFile("brick/volume/gateway/read-parts.test.ts", [
+    {
+      name: "data path: different chunks share a fetch",
+      file: "brick/volume/gateway/read-parts.ts",
+      text: "keyEquals(a.key, b.key)",
+      instead: "true",
+      scenario: "extents share a fetch only if they have the same chunk, place, owner and form",
+    },
+    {
+      name: "data path: a shared fetch gets only the first extent's slices",
+      file: "brick/volume/gateway/read-parts.ts",
+      text: "last === first ? first : { ...first, sectorCount }",
+      instead: "first",
+      scenario: "one read of a partly overwritten chunk serves all that is left of it",
+    },
+  ]),
+  ...inFile("brick/volume/gateway/gateway-faults.slow.test.ts", [
+    {
+      name: "data path: a holder is never asked to check a bad chunk",
+      file: "brick/volume/chunks/chunk-reader.ts",
+      text: "if (!check) {",
+      instead: "if (false) {",
+      scenario: "whole chunks on the local brick are read without a message, and verified",
+    },
+  ]),
+  ...inFile("brick/platform/linux/uncached-file.real.test.ts", [
+    {
+      name: "data path: received chunks are not aligned",
+      file: "brick/memory/lent-memory.ts",
+      text: "offsetInPage(memory) + lengthBytes",
+      instead: "offsetInPage(memory)",
+      scenario: "chunks at the end of a received message are written from where they are",
+    },
+  ]),
+];
