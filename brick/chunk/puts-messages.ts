@@ -9,7 +9,7 @@ import { chunkBytesMax, chunkBytesMin, chunkKeyBytes, putPurposes } from "./key.
 import { readOwner } from "./owner.ts";
 
 /**
- * Several chunks for one brick in one message, version 1, big-endian.
+ * The chunks for one brick in one message, version 1, big-endian.
  *
  * chunkPuts request: version[1] = 1, chunk count[1], zero[2], garbage-collection epoch in which the
  *                    newest of the writes began[4]; for each chunk: key[32], origin: branch[8],

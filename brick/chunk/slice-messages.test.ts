@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
+import { messageBodyBytesMax } from "../rpc/frame.ts";
 import { getStatus } from "./chunk-messages.ts";
 import {
   decodeSliceReply,
@@ -8,12 +9,13 @@ import {
   encodeSliceReply,
   encodeSliceRequest,
   type SliceResult,
+  slicesWishedMax,
 } from "./slice-messages.ts";
 
 const wishes = [
   { key: randomBytes(32), first: 0, count: 1, withOutboard: true },
   { key: randomBytes(32), first: 3, count: 1, withOutboard: false },
-  { key: randomBytes(32), first: 1, count: 3, withOutboard: false },
+  { key: randomBytes(32), first: 1, count: 2, withOutboard: false },
 ];
 
 const results: SliceResult[] = [
@@ -46,9 +48,10 @@ test("malformed slice messages are refused", () => {
   for (const [at, to] of [
     [0, 2],
     [1, 0],
-    [1, 65],
+    [1, 33],
     [36, 4],
     [37, 0],
+    [37, 3],
     [38, 2],
     [39, 1],
   ] as const) {
@@ -65,4 +68,10 @@ test("malformed slice messages are refused", () => {
     assert.equal(decodeSliceReply(changed(reply, at, to)), null, `byte ${at} = ${to}`);
   }
   assert.equal(decodeSliceReply(Buffer.concat([reply, Buffer.alloc(1)])), null);
+});
+
+test("the reply to the largest request fits into a message", () => {
+  const found = { status: getStatus.found, outboard: randomBytes(128), bytes: randomBytes(32_768) };
+  const reply = encodeSliceReply(new Array(slicesWishedMax).fill(found));
+  assert.ok(Buffer.concat(reply).length <= messageBodyBytesMax);
 });

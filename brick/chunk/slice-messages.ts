@@ -21,8 +21,10 @@ const wishBytes = 36;
 const entryBytes = 8;
 const flagOutboard = 1;
 
-export const slicesWishedMax = 64;
+export const slicesWishedMax = 32;
 const sliceNumbers = chunkBytesMax / hashSliceBytes;
+/** A read of more than half a chunk fetches all of it. So a reply has at most 1 MiB of slices. */
+const sliceCountMax = sliceNumbers / 2;
 
 export interface SliceRequest {
   readonly key: Buffer;
@@ -46,7 +48,7 @@ export function encodeSliceRequest(wishes: readonly SliceRequest[]): Buffer[] {
   out[1] = wishes.length;
   let at = headerBytes;
   for (const { key, first, count, withOutboard } of wishes) {
-    assert(first >= 0 && count >= 1 && first + count <= sliceNumbers);
+    assert(first >= 0 && count >= 1 && count <= sliceCountMax && first + count <= sliceNumbers);
     key.copy(out, at);
     out[at + chunkKeyBytes] = first;
     out[at + chunkKeyBytes + 1] = count;
@@ -67,7 +69,7 @@ export function decodeSliceRequest(body: Buffer): SliceRequest[] | null {
     const count = body[at + chunkKeyBytes + 1]!;
     const flags = body[at + chunkKeyBytes + 2]!;
     if (count < 1 || first + count > sliceNumbers || flags > flagOutboard) return null;
-    if (body[at + chunkKeyBytes + 3] !== 0) return null;
+    if (count > sliceCountMax || body[at + chunkKeyBytes + 3] !== 0) return null;
     const key = body.subarray(at, at + chunkKeyBytes);
     wishes.push({ key, first, count, withOutboard: flags === flagOutboard });
   }

@@ -1,4 +1,4 @@
-import assemble from "watr/compile";
+import { createRequire } from "node:module";
 import { assert } from "../assert.ts";
 import { KiB } from "../sizes.ts";
 import { type Matrix, multiply } from "./galois-field.ts";
@@ -66,7 +66,9 @@ declare const WebAssembly: {
 
 /** Null if the processor cannot run that loop. */
 export function makeKernel(loop: keyof typeof loops): Kernel | null {
-  const binary = assemble(`
+  // Loaded when it is needed, because it takes 24 ms and 5 MiB.
+  const watr: typeof import("watr/compile") = createRequire(import.meta.url)("watr/compile");
+  const binary = watr.default(`
     (memory (export "memory") ${pages} ${pages})
     (func (export "addProducts") (param $table i32) (param $at i32) (param $end i32)
       (param $sum i32) ${loops[loop]})`);

@@ -108,7 +108,7 @@ function dropOldest(): void {
   }
 }
 
-/** Rounds a length up by at most 25 % to one of a few sizes, so that buffers can be reused. */
+/** Rounds a length up to one of four sizes for each power of two, so that buffers can be reused. */
 function memoryBytesOf(lengthBytes: number): number {
   if (lengthBytes < lentBytesMin) return lengthBytes + pageBytes;
   const stepBytes = 2 ** (Math.floor(Math.log2(lengthBytes)) - 2);

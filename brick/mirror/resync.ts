@@ -59,18 +59,18 @@ interface Candidate {
   readonly isUnchanged: boolean;
 }
 
-/** Neighbouring slices that differ, as the primary's snapshot has them. */
+/** Neighbouring blocks that differ, as the primary's snapshot has them. */
 interface Difference {
   readonly offsetBytes: number;
   readonly isZero: boolean;
-  readonly slices: Buffer[];
+  readonly blocks: Buffer[];
   lengthBytes: number;
-  /** The snapshot has lost this range, which has no slices. */
+  /** The snapshot has lost this range, which has no blocks. */
   readonly isLost?: true;
 }
 
 /**
- * Sends the 4 KiB slices that differ between the sites. Only grains that have changed since either
+ * Sends the 4 KiB blocks that differ between the sites. Only grains that have changed since either
  * site's bookmark are compared, by their hashes. So the first copy, the catch-up after an outage
  * and a failback are the same thing, and an interrupted one sends nothing twice.
  *
@@ -273,13 +273,13 @@ class PartResync {
       const theirs = hashes.get(grain);
       const ours = theirs && blockHashes(bytes);
       for (let at = 0; at < grainBytes; at += comparedBytes) {
-        const slice = bytes.subarray(at, at + comparedBytes);
+        const block = bytes.subarray(at, at + comparedBytes);
         const hashAt = (at / comparedBytes) * hashBytes;
         const hashEnd = hashAt + hashBytes;
         const isEqual = ours
           ? ours.compare(theirs, hashAt, hashEnd, hashAt, hashEnd) === 0
-          : isEmptyThere && isZero(slice);
-        if (!isEqual) addSlice(differences, grain * grainBytes + at, slice);
+          : isEmptyThere && isZero(block);
+        if (!isEqual) addBlock(differences, grain * grainBytes + at, block);
       }
     }
     return differences;
@@ -288,9 +288,9 @@ class PartResync {
   async #send(differences: readonly Difference[]): Promise<void> {
     const { streamed, stream, member } = this.#deps;
     if (streamed === null) {
-      for (const { offsetBytes, lengthBytes, slices, isLost } of differences) {
+      for (const { offsetBytes, lengthBytes, blocks, isLost } of differences) {
         if (isLost) stream.appendLost(member, offsetBytes, lengthBytes, 0);
-        else this.#append(offsetBytes, slices, 0);
+        else this.#append(offsetBytes, blocks, 0);
       }
     } else await Promise.all(differences.map((range) => this.#sendCurrent(streamed, range)));
   }
@@ -347,7 +347,7 @@ function withWanted(states: Buffer, run: number, wanted: readonly ByteRange[]): 
   return marked;
 }
 
-/** Losses need not end at slices, so all that is left of their grain is sent without comparing. */
+/** Losses need not end at blocks, so all that is left of their grain is sent without comparing. */
 function aroundLosses(
   startBytes: number,
   grain: Buffer,
@@ -363,19 +363,19 @@ function aroundLosses(
     ...left.map((range) => {
       return {
         ...placeOf(range),
-        slices: [grain.subarray(range[0] - startBytes, range[1] - startBytes)],
+        blocks: [grain.subarray(range[0] - startBytes, range[1] - startBytes)],
       };
     }),
-    ...losses.map((range) => ({ ...placeOf(range), slices: [], isLost: true as const })),
+    ...losses.map((range) => ({ ...placeOf(range), blocks: [], isLost: true as const })),
   ];
 }
 
-function addSlice(differences: Difference[], offsetBytes: number, slice: Buffer): void {
+function addBlock(differences: Difference[], offsetBytes: number, block: Buffer): void {
   const last = differences.at(-1);
-  const next = { offsetBytes, lengthBytes: slice.length, isZero: isZero(slice), slices: [slice] };
+  const next = { offsetBytes, lengthBytes: block.length, isZero: isZero(block), blocks: [block] };
   const follows = last !== undefined && last.offsetBytes + last.lengthBytes === offsetBytes;
   if (follows && !last.isLost && last.isZero === next.isZero) {
-    last.slices.push(slice);
-    last.lengthBytes += slice.length;
+    last.blocks.push(block);
+    last.lengthBytes += block.length;
   } else differences.push(next);
 }

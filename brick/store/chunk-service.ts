@@ -77,7 +77,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
       });
       return;
     }
-    // Chunks are sent unverified. The caller verifies them, and requests a bad one again singly.
+    // Chunks are sent unverified. The caller verifies them, and has a bad one checked here.
     void store.chunks.readMany(keys).then(({ reads, giveBack }) => {
       reply(encodeChunkGetReply(getResults(reads)), giveBack, 1);
     });

@@ -6,7 +6,10 @@ export const outboardsPath = "outboards";
 
 /** With this many writes in flight, further slice hashes are dropped; a read recomputes them. */
 const inFlightMax = 64;
-/** The file is the log scaled down by this factor, so outboards overlap no more than chunks do. */
+/**
+ * The file is the log scaled down by this factor. That leaves room even for the densest outboard:
+ * that of the smallest chunk with a short last slice.
+ */
 const logBytesPerByte = Math.floor(slicedBytesMin / outboardBytes(slicedBytesMin + 1));
 /** Zeros for the gaps in a merged write. Another chunk in between would make a longer one. */
 const gap = Buffer.alloc(Math.floor(slicedBytesMin / logBytesPerByte) - 1);

@@ -1,8 +1,10 @@
+import { assert } from "../../assert.ts";
 import { recordType } from "../../log/batch-format.ts";
 import type { Log, LogRecord, RecordLocation } from "../../log/log.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import type { Segments } from "../../log/segments.ts";
 import { runSlots, type Slot, type SlotCursor, slotBytes } from "../../log/slot-table.ts";
+import { totalBytes } from "../../memory/parts.ts";
 import type { DiskFile, Platform } from "../../platform/platform.ts";
 import type { SpaceGauge } from "../space/space-gauge.ts";
 import { encodeSlotRecord } from "./slot-record.ts";
@@ -179,6 +181,10 @@ export class SlotWriter {
           counters.slotBytesWritten += records.length * slotBytes;
           log.counters.writtenBytes += records.length * slotBytes;
           const parts = records.flatMap((record) => record.parts);
+          assert(
+            totalBytes(parts) === records.length * slotBytes,
+            "the memory has been given back",
+          );
           return file.write(first.offsetBytes, parts);
         });
         await Promise.all(writing);

@@ -62,7 +62,7 @@ export async function fetchFragment(
   return found.get(index) ?? rebuildFragment(name, [...found.values()]);
 }
 
-/** Fetches a chunk alone. Its holder then verifies it too, and notices if its copy is damaged. */
+/** Fetches one chunk, and has its holder verify it too, so that a damaged copy is noticed. */
 export async function fetchChunk(calls: Calls, key: Buffer, from: BrickNumber): Promise<Fetched> {
   return (await fetchChunks(calls, [key], from)).chunks[0]!;
 }

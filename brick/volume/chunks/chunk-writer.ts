@@ -467,7 +467,7 @@ export class ChunkWriter {
         stats.deduplicatedCopies += 1;
         stats.deduplicatedBytes += storing.lengthBytes;
       } else storing.written.push(asked.brick);
-    } else if (status === putStatus.bad && asked.state === "waiting" && !asked.alone) {
+    } else if (status === putStatus.bad && !asked.alone) {
       asked.alone = true;
       this.#queue({ storing, asked });
       return;

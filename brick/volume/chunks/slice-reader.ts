@@ -26,7 +26,7 @@ const frameWeight = 1 / 4;
 interface Wish extends SlicesWanted {
   /** Gets null if the slices could not be fetched, so that the caller reads the whole chunk. */
   readonly done: (bytes: Buffer | null) => void;
-  /** The chunk's cached hash tree (outboard), or null to fetch it with the slices. */
+  /** The chunk's cached outboard, or null to fetch it with the slices. */
   readonly outboard: Buffer | null;
 }
 

@@ -253,6 +253,7 @@ class WriteOperation extends Operation implements PieceCommand {
         if (this.#state !== "taking") return;
         this.#state = "writing";
         const { cipher } = this.attached;
+        // Only WRITE has pooled memory, and its pieces come all at once.
         this.#pieces = cipher?.seal(pieces, pooledIn(this.memory, lengthBytes)) ?? pieces;
         this.#pieceNext = 0;
         if (isWithinCall) return;

@@ -99,7 +99,7 @@ export function isAwaited({ part, index, round }: Awaited): boolean {
   return part.round === round && !part.read.answered && part.chunks[index] === undefined;
 }
 
-/** Whether both are left of one partly overwritten extent, so that one fetch serves them. */
+/** Whether both are remnants of one partly overwritten extent, so that one fetch serves them. */
 export function shareFetch(a: Extent, b: Extent): boolean {
   return (
     a === b ||
