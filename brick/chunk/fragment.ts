@@ -1,7 +1,9 @@
 import { assert } from "../assert.ts";
 import { blake3 } from "../blake3.ts";
 import { ReedSolomon } from "../codes/reed-solomon.ts";
+import type { LentMemory } from "../memory/lent-memory.ts";
 import { totalBytes } from "../memory/parts.ts";
+import { pooledIn } from "../memory/pooled-results.ts";
 import { KiB, sectorBytes } from "../sizes.ts";
 import {
   chunkBytesMax,
@@ -134,16 +136,25 @@ function reedSolomonOf(dataFragments: number, count: number): ReedSolomon {
 }
 
 /** Makes the first `count` fragments, at least k, of the chunk that has this key. */
-export function cutChunk(key: Buffer, chunk: Buffer, dataFragments: number, count: number) {
+export function cutChunk(
+  key: Buffer,
+  chunk: Buffer,
+  dataFragments: number,
+  count: number,
+  memory: LentMemory | null = null,
+) {
   assert(isCodable(chunk.length) && isPlace({ dataFragments, index: count - 1 }));
   const pieceBytes = chunk.length / dataFragments;
   const data = Array.from({ length: dataFragments }, (_, index) =>
     chunk.subarray(index * pieceBytes, (index + 1) * pieceBytes),
   );
   const outboard = carriedOutboardBytes(chunk.length, dataFragments) ? outboardOf(chunk) : null;
-  return [...data, ...reedSolomonOf(dataFragments, count).parity(data)].map(
+  // Each parity piece is made beside its fragment, and then copied into it.
+  const bytesEach = fragmentBytes(chunk.length, { dataFragments, index: 0 });
+  const allocate = pooledIn(memory, (2 * count - dataFragments) * bytesEach);
+  return [...data, ...reedSolomonOf(dataFragments, count).parity(data, allocate)].map(
     (piece, index): Buffer => {
-      const out = Buffer.allocUnsafe(fragmentBytes(chunk.length, { dataFragments, index }));
+      const out = allocate(fragmentBytes(chunk.length, { dataFragments, index }));
       key.copy(out, keyAt);
       out.set([version, dataFragments, index, 0], versionAt);
       let at = out.writeUInt32BE(chunk.length, versionAt + 4);
@@ -178,13 +189,17 @@ export function isIntact(
 ): boolean {
   const isWhole = Buffer.isBuffer(bytes);
   const lengthBytes = totalBytes(bytes);
-  const whole = !isFragmentLength(lengthBytes) ? null : isWhole ? bytes : Buffer.concat(bytes);
+  const whole = !isFragmentLength(lengthBytes) ? null : isWhole ? bytes : joined(bytes);
   const fragment = whole && parseFragment(whole);
   if (whole === null || fragment === null) return keyEquals(newChunkKey(bytes, keeper), name);
   return (
     keyEquals(fragmentName(fragment.key, fragment.dataFragments, fragment.index), name) &&
     keyEquals(blake3(whole.subarray(keyAt)), whole.subarray(0, keyAt))
   );
+}
+
+function joined(parts: readonly Buffer[]): Buffer {
+  return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
 
 /**

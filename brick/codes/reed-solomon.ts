@@ -33,9 +33,9 @@ export class ReedSolomon {
   }
 
   /** Computes the parity fragments of these data fragments. */
-  parity(data: readonly Buffer[]): Buffer[] {
+  parity(data: readonly Buffer[], allocate?: (lengthBytes: number) => Buffer): Buffer[] {
     assert(data.length === this.dataCount);
-    return weightedSums(this.#rows.slice(this.dataCount), data);
+    return weightedSums(this.#rows.slice(this.dataCount), data, allocate);
   }
 
   /** Restores all data fragments. Missing fragments are null; at least k must be present. */

@@ -22,7 +22,7 @@ for (const loop of ["simd", "scalar"] as const) {
   const check = (rows: number[][], members: Buffer[]) => {
     const kernel = makeKernel(loop);
     assert.ok(kernel !== null, "this processor cannot run the loop");
-    const sums = weightedSums(rows, members, kernel);
+    const sums = weightedSums(rows, members, Buffer.alloc, kernel);
     assert.ok(rows.every((factors, row) => sums[row]!.equals(referenceSum(factors, members))));
   };
 

@@ -94,11 +94,12 @@ function fastestKernel(): Kernel {
 export function weightedSums(
   rows: Matrix,
   members: readonly Buffer[],
+  allocate: (lengthBytes: number) => Buffer = Buffer.allocUnsafe,
   { memory, addProducts } = fastestKernel(),
 ): Buffer[] {
   const lengthBytes = members[0]!.length;
   assert(members.every(({ length }) => length === lengthBytes));
-  const sums = rows.map(() => Buffer.allocUnsafe(lengthBytes));
+  const sums = rows.map(() => allocate(lengthBytes));
   for (let from = 0; from < lengthBytes; from += stepBytes) {
     const count = Math.min(stepBytes, lengthBytes - from);
     // The SIMD loop may run up to 15 bytes past a member, into bytes of the sum that are not used.

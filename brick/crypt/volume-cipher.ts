@@ -1,10 +1,10 @@
 import type { VolumeRecord } from "../cluster/cluster-state.ts";
 import type { Extent } from "../map/table/grain.ts";
-import { giveBack, type LentMemory, lend, lentBytesMin } from "../memory/lent-memory.ts";
+import type { Allocate } from "../memory/pooled-results.ts";
 import { sectorBytes, sectorsPerGrain } from "../sizes.ts";
 import type { Piece } from "../volume/piece.ts";
 import { shortDomain } from "./key-file.ts";
-import { type Allocate, wholeUnits, type Xts } from "./xts.ts";
+import { wholeUnits, type Xts } from "./xts.ts";
 
 /** Provides volume ciphers to gateways, and replaces keys for SCSI SANITIZE. */
 export interface CipherSource {
@@ -85,22 +85,6 @@ export class VolumeCipher {
     const skipBytes = (from - units.firstSector) * sectorBytes;
     return plain.subarray(skipBytes, skipBytes + (to - from) * sectorBytes);
   }
-}
-
-/**
- * Cuts the results of a large command from one pooled buffer, which `memory` gives back. A read may
- * decrypt more than it returns, so a result that does not fit gets memory of its own.
- */
-export function pooledIn(memory: LentMemory | null, commandBytes: number): Allocate {
-  if (memory === null || commandBytes < lentBytesMin) return Buffer.allocUnsafe;
-  const pooled = lend(commandBytes);
-  memory.add(() => giveBack(pooled));
-  let usedBytes = 0;
-  return (lengthBytes) => {
-    if (usedBytes + lengthBytes > commandBytes) return Buffer.allocUnsafe(lengthBytes);
-    usedBytes += lengthBytes;
-    return pooled.subarray(usedBytes - lengthBytes, usedBytes);
-  };
 }
 
 /**

@@ -1,4 +1,5 @@
 import { assert } from "../assert.ts";
+import type { Allocate } from "../memory/pooled-results.ts";
 import { sectorBytes } from "../sizes.ts";
 import {
   hasOpenSsl,
@@ -20,9 +21,6 @@ export const unitSectors = 8;
 
 /** Shared by all calls, which are synchronous. */
 const tweak = Buffer.alloc(tweakBytes);
-
-/** Provides the memory for a result. */
-export type Allocate = (lengthBytes: number) => Buffer;
 
 export class Xts {
   readonly #encrypts: UnitCipher;

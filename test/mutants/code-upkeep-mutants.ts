@@ -26,8 +26,8 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     {
       name: "coding: a grain is rewritten by the plan of its page",
       file: "brick/upkeep/rewrite/coder.ts",
-      text: "let plan = this.#plan(first.task.at, walk);",
-      instead: "let plan: Plan | null = first;",
+      text: "batch.flatMap(({ task }) => this.#plan(task.at, walk) ?? [])",
+      instead: "[...batch]",
       scenario: "grains that are trimmed while they wait for their turn are not coded",
     },
     {

@@ -23,9 +23,12 @@ import { type RewriteOptions, rewriteOptionsDefault } from "./rewrite-options.ts
 import { rewriteChunksMax } from "./rewrite-plan.ts";
 import { type GrainInShard, readRecords } from "./rewrite-records.ts";
 
-/** The most grain rewrites in flight, and the most while hosts are busy or wait for space. */
-const grainsInFlightMax = 16;
-const grainsInFlightBusyMax = 2;
+/**
+ * The grains of a batch share their messages and commits. A batch has about this many chunks, or
+ * one grain while hosts are busy or wait for space.
+ */
+const idleBatchChunks = 16;
+const batchesInFlightMax = 2;
 /** A primary carries out a request to treat all data as cold only if it is younger than this. */
 const requestLastsMs = 24 * 3_600_000;
 
@@ -134,23 +137,40 @@ export class Coder {
     found.hasTasks ||= plans.length > 0;
     if (!walk.isRewriting) return true;
     const isShort = Object.values(state().bricks).some(({ pressure }) => pressure?.short);
-    const inFlightMax = isShort || share.areHostsBusy ? grainsInFlightBusyMax : grainsInFlightMax;
-    return runTasks(page, plans, inFlightMax, async (first) => {
-      // A page can take minutes. An old plan would store fragments of data that are gone by now.
-      let plan = this.#plan(first.task.at, walk);
-      if (plan?.task.chunks.length === 0) return;
-      while (plan !== null && canStore(state(), plan.task)) plan = await this.#carryOut(page, plan);
-      found.isBlocked ||= plan !== null;
+    const batchChunks = isShort || share.areHostsBusy ? 1 : idleBatchChunks;
+    let chunkCount = 0;
+    const batches = Map.groupBy(plans, ({ task }) => {
+      chunkCount += task.chunks.length;
+      return Math.ceil(chunkCount / batchChunks);
     });
+    return runTasks(page, [...batches.values()], batchesInFlightMax, (batch) =>
+      this.#carryOut(page, batch),
+    );
   }
 
-  /** Carries out one rewrite. Returns the next plan if the grain has more chunks than one takes. */
-  async #carryOut(page: Page<CodeWalk>, { task, counts, lastOp }: Plan): Promise<Plan | null> {
+  async #carryOut(page: Page<CodeWalk>, batch: readonly Plan[]): Promise<void> {
     const { walk } = page;
     const { found } = walk;
-    const { platform, share } = this.#deps;
-    const begunMs = platform.clock.nowMs();
-    const [isDone] = await this.#rewriter.rewrite([task]);
+    const { platform, share, state } = this.#deps;
+    // A page can take minutes. An old plan would store fragments of data that are gone by now.
+    let plans = batch.flatMap(({ task }) => this.#plan(task.at, walk) ?? []);
+    while (page.mayGoOn()) {
+      const due = plans.filter(({ task }) => task.chunks.length > 0);
+      const ready = due.filter(({ task }) => canStore(state(), task));
+      found.isBlocked ||= ready.length < due.length;
+      if (ready.length === 0) return;
+      const begunMs = platform.clock.nowMs();
+      const areDone = await this.#rewriter.rewrite(ready.map(({ task }) => task));
+      plans = ready.flatMap((plan, nth) => this.#noteOutcome(page, plan, areDone[nth]!) ?? []);
+      await share.rest(platform.clock.nowMs() - begunMs, share.usualUrgency);
+    }
+  }
+
+  /** Returns the grain's next plan if it may have more chunks than one rewrite takes. */
+  #noteOutcome(page: Page<CodeWalk>, { task, counts, lastOp }: Plan, isDone: boolean): Plan | null {
+    const { walk } = page;
+    const { found } = walk;
+    const { platform } = this.#deps;
     const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
     // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
     if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
@@ -162,9 +182,7 @@ export class Coder {
       // The last scan has not counted what hosts wrote since. Only the next one can say "done".
       sum.dueBytes ||= sectorBytes;
     }
-    await share.rest(platform.clock.nowMs() - begunMs, share.usualUrgency);
-    if (!isDone || task.chunks.length < rewriteChunksMax || !page.mayGoOn()) return null;
-    return after?.task.chunks.length ? after : null;
+    return isDone && task.chunks.length >= rewriteChunksMax ? after : null;
   }
 
   /** The record's grain, unless it needs no coding, or the walk has met it at an earlier record. */

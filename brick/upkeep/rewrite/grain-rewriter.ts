@@ -40,7 +40,7 @@ import { commitsInView } from "../walk/commit-wait.ts";
 import { storedFormOf } from "./code-plan.ts";
 import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
-import { storeFragments, storeTimeoutMs } from "./store-fragments.ts";
+import { FragmentWriter, storeTimeoutMs } from "./store-fragments.ts";
 
 /** Attempts to update the map while hosts keep changing the grain, and the pause between them. */
 const namingTriesMax = 40;
@@ -102,6 +102,7 @@ export class GrainRewriter {
   readonly #purpose: PutPurpose;
   readonly #reader: ChunkReader;
   readonly #writer: ChunkWriter;
+  readonly #fragments: FragmentWriter;
   readonly #branches = new Branches();
   readonly #unread: UnreadRecords;
 
@@ -124,6 +125,7 @@ export class GrainRewriter {
     };
     this.#reader = new ChunkReader(context);
     this.#writer = new ChunkWriter(context);
+    this.#fragments = new FragmentWriter(calls, platform.clock);
   }
 
   close(): void {
@@ -277,13 +279,9 @@ export class GrainRewriter {
         if (leftCount === 0) resolve(true);
       };
       if (form.dataFragments !== undefined) {
-        void storeFragments(
-          this.#deps.calls,
-          state,
-          task,
-          { key, origin, content },
-          source.holders,
-        ).then(noteHolders);
+        void this.#fragments
+          .store(state, task, { key, origin, content }, source.holders)
+          .then(noteHolders);
         return [];
       }
       const done = (outcome: StoreOutcome) => noteHolders(outcome.ok ? outcome.holders : null);

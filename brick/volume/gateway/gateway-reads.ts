@@ -1,8 +1,8 @@
 import { grainsPerShardRun, shardOf } from "../../cluster/cluster-state.ts";
-import { pooledIn } from "../../crypt/volume-cipher.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { LentMemory, lentBytesMin } from "../../memory/lent-memory.ts";
+import { pooledIn } from "../../memory/pooled-results.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { lossName } from "../chunks/fetch-outcome.ts";

@@ -1,7 +1,7 @@
 import { copiesNeeded } from "../../cluster/placement/redundancy.ts";
-import { pooledIn } from "../../crypt/volume-cipher.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
+import { pooledIn } from "../../memory/pooled-results.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import type { Piece } from "../piece.ts";
 import type { CommandKind } from "../stats.ts";

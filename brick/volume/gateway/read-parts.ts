@@ -1,8 +1,8 @@
 import { keyEquals } from "../../chunk/key.ts";
 import { rangeToDecrypt, type VolumeCipher } from "../../crypt/volume-cipher.ts";
-import type { Allocate } from "../../crypt/xts.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
+import type { Allocate } from "../../memory/pooled-results.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { slicesFor } from "../chunks/slice-plan.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decodeChunkPut } from "../../../brick/chunk/chunk-messages.ts";
+import { decodeChunkPuts } from "../../../brick/chunk/puts-messages.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { rewriteChunksMax } from "../../../brick/upkeep/rewrite/rewrite-plan.ts";
 import type { Command } from "../../../control/state/commands.ts";
@@ -210,10 +210,13 @@ test("a chunk that begins before its grain is coded", async () => {
 test("data stay in copies until every fragment is stored, parity too", async () => {
   const cluster = await startForCodes({ bricks: 3 });
   const { network } = cluster.world;
-  // The last byte of a name ends with the fragment's index.
-  network.filter = (_from, _to, { type, reply, body }) => {
-    if (type !== messageType.chunkPut || reply) return true;
-    return decodeChunkPut([Buffer.concat(body as Buffer[])])!.key[31]! % 16 < 2;
+  // The last byte of a name ends with the fragment's index. Parity arrives damaged.
+  network.filter = (from, to, { type, reply, body }) => {
+    if (type !== messageType.chunkPuts || reply || from === to) return true;
+    for (const { key, data } of decodeChunkPuts(body)!) {
+      if (key[31]! % 16 >= 2) data[0]!.fill(0, 0, 32);
+    }
+    return true;
   };
   await askToProtect(cluster, { dataFragments: 2 });
   await cluster.run(12_000);
@@ -232,18 +235,19 @@ test("grains that are trimmed while they wait for their turn are not coded", asy
   const cluster = await startForCodes({ bricks: 3 });
   const { network } = cluster.world;
   await cluster.disk.write(MiB, MiB);
+  await cluster.disk.write(2 * MiB, MiB);
   let putCount = 0;
   network.filter = (_from, _to, { type }) => {
-    if (type === messageType.chunkPut) putCount += 1;
-    return type !== messageType.chunkPut;
+    if (type === messageType.chunkPuts) putCount += 1;
+    return type !== messageType.chunkPuts;
   };
   await askToProtect(cluster, { dataFragments: 2 });
   await cluster.until(() => putCount > 0);
-  await cluster.disk.unmap(0, 2 * MiB);
+  await cluster.disk.unmap(0, 3 * MiB);
   network.filter = null;
   await cluster.poll(() => isCodingDone(cluster));
   const { failed, refused } = cluster.node(cluster.shard().primary).coder.counters;
-  assert.ok(failed > 0 && failed + refused <= 16, `${failed} failed, ${refused} were refused`);
+  assert.ok(failed > 0 && failed + refused <= 32, `${failed} failed, ${refused} were refused`);
 });
 
 test("coding waits while fewer than k + m bricks are up", async () => {
