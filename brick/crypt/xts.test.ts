@@ -4,8 +4,15 @@ import { test } from "node:test";
 import { giveBack } from "../memory/lent-memory.ts";
 import { Prng } from "../platform/prng.ts";
 import { sectorBytes } from "../sizes.ts";
-import { nodeCipher, openSslCipher } from "./unit-cipher.ts";
-import { dataKeyBytes, isDataKey, unitSectors, wholeUnits, Xts } from "./xts.ts";
+import {
+  dataKeyBytes,
+  isDataKey,
+  nodeCipher,
+  openSslCipher,
+  unitSectors,
+  wholeUnits,
+  Xts,
+} from "./xts.ts";
 
 const hex = (text: string) => Buffer.from(text.replaceAll(/\s/g, ""), "hex");
 
@@ -85,9 +92,9 @@ test("OpenSSL gets no memory that is too short or has been given back", () => {
   const [unit, gone] = [Buffer.alloc(sectorBytes), Buffer.alloc(sectorBytes)];
   giveBack(gone);
   const cipher = openSslCipher(key, "encrypt");
-  assert.throws(() => cipher(Buffer.alloc(16), unit, unit.subarray(0, 16)));
-  assert.throws(() => cipher(Buffer.alloc(16), unit, gone));
-  assert.throws(() => cipher(Buffer.alloc(8), unit, unit));
+  assert.throws(() => cipher.apply(Buffer.alloc(16), unit, unit.subarray(0, 16)));
+  assert.throws(() => cipher.apply(Buffer.alloc(16), unit, gone));
+  assert.throws(() => cipher.apply(Buffer.alloc(8), unit, unit));
   assert.throws(() => new Xts(key).decrypt(0, gone), /given back/);
 });
 

@@ -1,13 +1,8 @@
+import { createCipheriv, createDecipheriv, createSecretKey } from "node:crypto";
 import { assert } from "../assert.ts";
 import type { Allocate } from "../memory/pooled-results.ts";
 import { sectorBytes } from "../sizes.ts";
-import {
-  hasOpenSsl,
-  nodeCipher,
-  openSslCipher,
-  tweakBytes,
-  type UnitCipher,
-} from "./unit-cipher.ts";
+import { CipherContext, type Direction, hasOpenSsl } from "./openssl.ts";
 
 /**
  * AES-256-XTS (IEEE 1619) over a range of a volume, with the data units of dm-crypt: the tweak is
@@ -20,7 +15,19 @@ export const dataKeyBytes = 64;
 export const unitSectors = 8;
 
 /** Shared by all calls, which are synchronous. */
-const tweak = Buffer.alloc(tweakBytes);
+const tweak = Buffer.alloc(16);
+
+type UnitCipher = Pick<CipherContext, "apply">;
+
+export function openSslCipher(key: Buffer, direction: Direction): UnitCipher {
+  return new CipherContext("aes-256-xts", key, direction);
+}
+
+export function nodeCipher(key: Buffer, direction: Direction): UnitCipher {
+  const secret = createSecretKey(key);
+  const create = direction === "encrypt" ? createCipheriv : createDecipheriv;
+  return { apply: (iv, unit, into) => into.set(create("aes-256-xts", secret, iv).update(unit)) };
+}
 
 export class Xts {
   readonly #encrypts: UnitCipher;
@@ -64,7 +71,7 @@ function apply(cipher: UnitCipher, firstSector: number, from: Buffer, into: Buff
     tweak.writeUInt32LE(sector % 2 ** 32, 0);
     tweak.writeUInt32LE(Math.floor(sector / 2 ** 32), 4);
     const unit = new Uint8Array(source, from.byteOffset + at, unitBytes);
-    cipher(tweak, unit, new Uint8Array(target, into.byteOffset + at, unitBytes));
+    cipher.apply(tweak, unit, new Uint8Array(target, into.byteOffset + at, unitBytes));
     sector += unitBytes / sectorBytes;
   }
   return into;

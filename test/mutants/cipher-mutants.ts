@@ -5,8 +5,8 @@ export const cipherMutants: readonly Mutant[] = [
   ...inFile("brick/crypt/xts.test.ts", [
     {
       name: "the cipher writes past the end of its output",
-      file: "brick/crypt/unit-cipher.ts",
-      text: " && unit.length === into.length",
+      file: "brick/crypt/openssl.ts",
+      text: " && from.length === into.length",
       instead: "",
       scenario: "OpenSSL gets no memory that is too short or has been given back",
     },

@@ -74,3 +74,13 @@ test("no two packets of a session are encrypted with the same nonce", () => {
   );
   assert.equal(new Set(sealed.map((packet) => packet.toString("hex", 15, 31))).size, 6);
 });
+
+test("OpenSSL's context and Node's cipher seal packets alike", () => {
+  const fec = fecOf();
+  const [direct, byNode] = [new PacketCipher(fec, true), new PacketCipher(fec, false)];
+  for (const [index, lengthBytes] of [1, 1424, 16, 17].entries()) {
+    const header = { offsetBytes: 2 ** 40, lengthBytes, index };
+    const payload = new Prng(index).fill(Buffer.alloc(lengthBytes));
+    assert.deepEqual(direct.seal(header, payload), byNode.seal(header, payload));
+  }
+});

@@ -1,4 +1,5 @@
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } from "node:crypto";
+import { CipherContext, hasOpenSsl } from "../../crypt/openssl.ts";
 
 /**
  * The UDP packets of a mirror's stream (docs/formats.md). Anybody can send to the port, so each
@@ -61,10 +62,12 @@ function hasPacketSize({ length }: Buffer): boolean {
 
 export class PacketCipher {
   readonly #key: KeyObject;
+  readonly #sealer: CipherContext | null;
   readonly #tag: Buffer;
   readonly #nonce = Buffer.alloc(12, version);
 
-  constructor({ key, tag }: Fec) {
+  constructor({ key, tag }: Fec, usesOpenSsl = hasOpenSsl) {
+    this.#sealer = usesOpenSsl ? new CipherContext(cipherName, key, "encrypt") : null;
     this.#key = createSecretKey(key);
     this.#tag = tag;
   }
@@ -78,6 +81,11 @@ export class PacketCipher {
     at = packet.writeUInt8(dataCount, at);
     at = packet.writeUInt8(dataCount * payload.length - header.lengthBytes, at);
     at = packet.writeUInt8(header.index, at);
+    if (this.#sealer !== null) {
+      this.#sealer.apply(this.#nonceOf(header), payload, packet.subarray(at, -macBytes));
+      this.#sealer.writeMac(packet.subarray(-macBytes));
+      return packet;
+    }
     const cipher = createCipheriv(cipherName, this.#key, this.#nonceOf(header), cipherOptions);
     packet.set(cipher.update(payload), at);
     cipher.final();

@@ -243,8 +243,10 @@ export class StreamSender {
     if (this.#udp === null || (isTcp && nowMs < this.#probeAtMs)) return true;
     const { code, cipher } = this.#udp;
     const bytes = Buffer.concat(parts);
-    const block = { offsetBytes, lengthBytes: bytes.length };
-    const packets = code.encode(bytes).map((data, index) => cipher.seal({ ...block, index }, data));
+    const lengthBytes = bytes.length;
+    const packets = code
+      .encode(bytes)
+      .map((data, index) => cipher.seal({ offsetBytes, lengthBytes, index }, data));
     const unreportedCount = packets.length;
     this.#departures.push({ endBytes, packets, givenCount: 0, unreportedCount, carriedMs: 0 });
     if (!isTcp) this.#kept.push({ endBytes, bytes });
