@@ -39,20 +39,43 @@ const processors = [
 ] as const;
 type Processor = (typeof processors)[number];
 
-/** The program and arguments that run the package's `endisk` under emulation, in `root`. */
-function emulated(root: string, { node, qemu }: Processor, ...args: string[]): [string, string[]] {
+const installed = "/usr/lib/endisk/package";
+
+/** The program and arguments that run the package's Node.js under emulation, in `root`. */
+function emulatedNode(
+  root: string,
+  { node, qemu }: Processor,
+  ...args: string[]
+): [string, string[]] {
   const script =
     'mount --rbind /proc "$0/proc"; mount --rbind /dev "$0/dev"; exec chroot "$0" "$@"';
-  const program = "/usr/lib/endisk/package";
+  const emulator = [`/${qemu[0]}`, ...qemu.slice(1)];
+  const program = `${installed}/node_modules/node-linux-${node}/bin/node`;
+  return ["unshare", ["--mount", "sh", "-ec", script, root, ...emulator, program, ...args]];
+}
+
+/** Like `emulatedNode`, for the package's `endisk`. */
+function emulated(root: string, processor: Processor, ...args: string[]): [string, string[]] {
   // Without these flags a brick executes itself again, which would leave the emulator.
   const { nodeFlags } = memoryRuntime(memoryBytesDefault);
-  const endisk = [
-    `${program}/node_modules/node-linux-${node}/bin/node`,
+  return emulatedNode(
+    root,
+    processor,
     ...nodeFlags,
-    `${program}/tools/endisk/endisk.js`,
-  ];
-  const emulator = [`/${qemu[0]}`, ...qemu.slice(1)];
-  return ["unshare", ["--mount", "sh", "-ec", script, root, ...emulator, ...endisk, ...args]];
+    `${installed}/tools/endisk/endisk.js`,
+    ...args,
+  );
+}
+
+/** Node's arguments to encrypt, hash and code a chunk with the END in `from`, and print a hash. */
+function kernelArguments(from: string): string[] {
+  const script = `
+    import { cutChunk } from "${from}/brick/chunk/fragment.ts";
+    import { chunkKey } from "${from}/brick/chunk/key.ts";
+    import { openSslCipher, Xts } from "${from}/brick/crypt/xts.ts";
+    const chunk = new Xts(Buffer.alloc(64, "key"), openSslCipher).encrypt(3, [Buffer.alloc(65536)]);
+    console.log(chunkKey(cutChunk(chunkKey(chunk), chunk, 4, 7)).toString("hex"));`;
+  return ["--input-type=module", "--eval", script];
 }
 
 /** Runs `act` while the brick serves, and then kills it: the next one has to recover its logs. */
@@ -116,6 +139,14 @@ for (const processor of processors) {
       for (const at of [0, 1]) await compare(at);
     });
     await withBrick(native, api, () => compare(1));
+  });
+
+  test(`on ${processor.name}, encryption, hashes and codes give the same bytes`, async () => {
+    const root = join(folder, processor.arch);
+    const [program, args] = emulatedNode(root, processor, ...kernelArguments(installed));
+    const expected = await run(process.execPath, ...kernelArguments(checkout));
+    assert.match(expected, /^[0-9a-f]{64}/);
+    assert.equal(await run(program, ...args), expected);
   });
 }
 
