@@ -168,18 +168,22 @@ const heapMiBMin = 1024;
 
 /**
  * The heap limit is far above normal use; frequent collections keep the heap small instead.
- * glibc would give each thread an arena of its own, whose free memory the others cannot use. Huge
- * pages halve the disk requests of a large direct read, which makes it a sixth faster.
+ *
+ * glibc keeps freed receive buffers in large pages instead of returning them to the system, which
+ * makes large reads a sixth faster. Other C libraries ignore these variables.
  */
 export function memoryRuntime(memoryBytes: number): MemoryRuntime {
   const mib = Math.floor(memoryBytes / MiB);
   const semiSpaceMiB = Math.min(semiSpaceMiBMax, powerOfTwo(mib / 32));
+  const trimBytes = Math.min(256 * MiB, Math.floor((memoryBytes - memoryBaseBytes) / 8));
   return {
     nodeFlags: [
       `--max-old-space-size=${Math.max(heapMiBMin, mib)}`,
       `--max-semi-space-size=${semiSpaceMiB}`,
     ],
     environment: {
+      MALLOC_MMAP_THRESHOLD_: String(256 * MiB),
+      MALLOC_TRIM_THRESHOLD_: String(trimBytes),
       UV_THREADPOOL_SIZE: String(poolThreads),
       MALLOC_ARENA_MAX: "1",
       GLIBC_TUNABLES: "glibc.malloc.hugetlb=1",

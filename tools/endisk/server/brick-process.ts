@@ -51,6 +51,7 @@ import {
 import { holdIndex } from "../data-folder/index-folder-io.ts";
 import { namesIn } from "../data-folder/index-link-io.ts";
 import { diskHealthReader } from "../disk-health/health-file-io.ts";
+import { settleCompiler } from "../runtime/compiler-settings.ts";
 import { fileSystemIdOf, ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
@@ -122,6 +123,7 @@ export async function startBrick(
   const hasPortal = () => portal?.isOpen ?? true;
   const open = () => openApi(identity, node, { metrics, proxy, log, hasPortal });
   const api = await LateListener.open({ what: "--api", open, log });
+  settleCompiler();
   return {
     number: node.number,
     statusLine: () => `brick ${node.number} ${activityOf(node, portal)}`,
