@@ -122,7 +122,7 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "redundancy: a brick takes further copies until it is full",
       file: "brick/upkeep/repair/copy-service.ts",
-      text: "freeBytes < raiseFreeShareMin * capacityBytes",
+      text: "leftBytes < raiseFreeShareMin * capacityBytes",
       instead: "false",
       scenario: "third copies that do not fit leave hosts their space, until a brick is added",
     },
