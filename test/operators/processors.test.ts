@@ -68,11 +68,11 @@ function emulated(root: string, processor: Processor, ...args: string[]): [strin
 }
 
 /** Node's arguments to encrypt, hash and code a chunk with the END in `from`, and print a hash. */
-function kernelArguments(from: string): string[] {
+function kernelArguments(from: string, ending: "js" | "ts"): string[] {
   const script = `
-    import { cutChunk } from "${from}/brick/chunk/fragment.ts";
-    import { chunkKey } from "${from}/brick/chunk/key.ts";
-    import { openSslCipher, Xts } from "${from}/brick/crypt/xts.ts";
+    import { cutChunk } from "${from}/brick/chunk/fragment.${ending}";
+    import { chunkKey } from "${from}/brick/chunk/key.${ending}";
+    import { openSslCipher, Xts } from "${from}/brick/crypt/xts.${ending}";
     const chunk = new Xts(Buffer.alloc(64, "key"), openSslCipher).encrypt(3, [Buffer.alloc(65536)]);
     console.log(chunkKey(cutChunk(chunkKey(chunk), chunk, 4, 7)).toString("hex"));`;
   return ["--input-type=module", "--eval", script];
@@ -143,8 +143,8 @@ for (const processor of processors) {
 
   test(`on ${processor.name}, encryption, hashes and codes give the same bytes`, async () => {
     const root = join(folder, processor.arch);
-    const [program, args] = emulatedNode(root, processor, ...kernelArguments(installed));
-    const expected = await run(process.execPath, ...kernelArguments(checkout));
+    const [program, args] = emulatedNode(root, processor, ...kernelArguments(installed, "js"));
+    const expected = await run(process.execPath, ...kernelArguments(checkout, "ts"));
     assert.match(expected, /^[0-9a-f]{64}/);
     assert.equal(await run(program, ...args), expected);
   });
