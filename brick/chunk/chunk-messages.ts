@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import { PartsCursor } from "../memory/parts.ts";
+import { joined, PartsCursor } from "../memory/parts.ts";
 import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
 import { message } from "../rpc/message.ts";
@@ -196,7 +196,7 @@ export function decodeChunkGetReply(parts: readonly Buffer[]): GetResult[] | nul
     if (data === null) return null;
     results.push({
       status: getStatus.found,
-      bytes: data.length === 1 ? data[0]! : Buffer.concat(data),
+      bytes: joined(data),
     });
   }
   return cursor.isAtEnd ? results : null;

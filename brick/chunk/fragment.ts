@@ -2,7 +2,7 @@ import { assert } from "../assert.ts";
 import { blake3 } from "../blake3.ts";
 import { ReedSolomon } from "../codes/reed-solomon.ts";
 import type { LentMemory } from "../memory/lent-memory.ts";
-import { totalBytes } from "../memory/parts.ts";
+import { joined, totalBytes } from "../memory/parts.ts";
 import { pooledIn } from "../memory/pooled-results.ts";
 import { KiB, sectorBytes } from "../sizes.ts";
 import {
@@ -196,10 +196,6 @@ export function isIntact(
     keyEquals(fragmentName(fragment.key, fragment.dataFragments, fragment.index), name) &&
     keyEquals(blake3(whole.subarray(keyAt)), whole.subarray(0, keyAt))
   );
-}
-
-function joined(parts: readonly Buffer[]): Buffer {
-  return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
 
 /**

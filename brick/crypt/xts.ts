@@ -1,5 +1,6 @@
 import { createCipheriv, createDecipheriv, createSecretKey } from "node:crypto";
 import { assert } from "../assert.ts";
+import { totalBytes } from "../memory/parts.ts";
 import type { Allocate } from "../memory/pooled-results.ts";
 import { sectorBytes } from "../sizes.ts";
 import { CipherContext, type Direction, hasOpenSsl } from "./openssl.ts";
@@ -46,7 +47,7 @@ export class Xts {
     data: readonly Buffer[],
     allocate: Allocate = Buffer.allocUnsafe,
   ): Buffer {
-    const into = allocate(data.reduce((sum, part) => sum + part.length, 0));
+    const into = allocate(totalBytes(data));
     if (data.length === 1) return apply(this.#encrypts, firstSector, data[0]!, into);
     // A unit may span two parts, so they are joined and then encrypted in place.
     let at = 0;

@@ -54,3 +54,8 @@ export function totalBytes(bytes: Buffer | readonly Buffer[]): number {
   for (const part of bytes) sum += part.length;
   return sum;
 }
+
+/** The parts as one buffer. A single part is not copied. */
+export function joined(parts: readonly Buffer[]): Buffer {
+  return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+}

@@ -1,5 +1,6 @@
 import { assert } from "../assert.ts";
 import { NumberMap } from "../memory/number-map.ts";
+import { joined } from "../memory/parts.ts";
 import { type Codec, LocalMessage } from "../platform/codec.ts";
 import type { Message, Platform, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
@@ -37,8 +38,7 @@ export class Received {
   }
 
   get body(): Buffer {
-    const { parts } = this;
-    return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+    return joined(this.parts);
   }
 
   /** The decoded message, or null if it is malformed. */

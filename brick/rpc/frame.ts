@@ -1,6 +1,7 @@
 import { assert } from "../assert.ts";
 import { crc32 } from "../crc32.ts";
 import { lend, lentBytesMin } from "../memory/lent-memory.ts";
+import { totalBytes } from "../memory/parts.ts";
 import type { Message } from "../platform/platform.ts";
 import { KiB, MiB } from "../sizes.ts";
 
@@ -62,9 +63,7 @@ export interface FrameHeader {
 }
 
 export function messageBodyBytes(message: Message): number {
-  let sum = 0;
-  for (const part of message.body) sum += part.length;
-  return sum;
+  return totalBytes(message.body);
 }
 
 /** Writes the header of a message from brick `from` at `at` in `out`. */

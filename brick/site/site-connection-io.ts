@@ -1,4 +1,5 @@
 import { assert } from "../assert.ts";
+import { totalBytes } from "../memory/parts.ts";
 import type { Message } from "../platform/platform.ts";
 import {
   type SiteConnection,
@@ -41,7 +42,7 @@ export class ProvenConnection implements SiteConnection {
   send(type: number, body: readonly Buffer[]): void {
     if (!this.#connection.usable) return;
     assert(type >= 1 && type <= typeMax);
-    assert(body.reduce((sum, part) => sum + part.length, 0) <= siteMessageBytesMax);
+    assert(totalBytes(body) <= siteMessageBytesMax);
     // TLS protects every byte, so the frame needs no checksum of the body.
     this.#connection.send([
       { type, request: 0, reply: false, boot: 0, body: [...body], sealedParts: 0 },

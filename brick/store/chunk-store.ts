@@ -7,6 +7,7 @@ import type { Log, LogRecord, RecordLocation } from "../log/log.ts";
 import type { PageCachePolicy } from "../log/page-cache-policy.ts";
 import type { Segments } from "../log/segments.ts";
 import { slotBytes } from "../log/slot-table.ts";
+import { totalBytes } from "../memory/parts.ts";
 import type { Clock } from "../platform/platform.ts";
 import type { Trace } from "../platform/traces.ts";
 import { type ChunkIndex, keyName } from "./index/chunk-index.ts";
@@ -89,7 +90,7 @@ export class ChunkStore {
     const { segments, index, logQueueBytesMax, counters } = this.#deps;
     counters.puts += 1;
     const parts = Buffer.isBuffer(data) ? [data] : data;
-    const lengthBytes = parts.reduce((sum, part) => sum + part.length, 0);
+    const lengthBytes = totalBytes(parts);
     const bytesMax = Math.min(chunkBytesMax, segments.bodyBytesMax);
     if (lengthBytes < chunkBytesMin || lengthBytes > bytesMax) {
       this.#answer(done, { ok: false, fault: { code: "bad_size", lengthBytes } });

@@ -2,6 +2,7 @@ import { assert } from "../../assert.ts";
 import { blake3 } from "../../blake3.ts";
 import { ReedSolomon } from "../../codes/reed-solomon.ts";
 import { formatVersions } from "../../format-versions.ts";
+import { totalBytes } from "../../memory/parts.ts";
 import { isSameSecret } from "../../same-secret.ts";
 import { requireKnownVersion } from "./backup-store.ts";
 import { macBytes, macOf } from "./repository-key.ts";
@@ -129,7 +130,7 @@ export function countPuts(
 
 /** Erasure-codes an object into the payloads of its data and parity fragments. */
 export function cutObject(code: ReedSolomon, parts: readonly Buffer[]): Buffer[] {
-  const sizeBytes = parts.reduce((sum, part) => sum + part.length, 0);
+  const sizeBytes = totalBytes(parts);
   const memberBytes = Math.ceil(sizeBytes / code.dataCount);
   const whole = Buffer.concat(parts, memberBytes * code.dataCount);
   const data = Array.from({ length: code.dataCount }, (_, index) =>

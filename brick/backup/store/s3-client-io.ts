@@ -4,6 +4,7 @@ import { Agent as HttpsAgent, request as requestHttps } from "node:https";
 import { setTimeout as pause } from "node:timers/promises";
 import { createSecureContext, getCACertificates } from "node:tls";
 import { AwsV4Signer } from "aws4fetch";
+import { joined, totalBytes } from "../../memory/parts.ts";
 import { backoffMs } from "../../platform/pause.ts";
 import { objectBytesMax, StoreError } from "./backup-store.ts";
 import type { S3Place } from "./s3-address.ts";
@@ -103,7 +104,7 @@ export class S3Client {
     const path = key === "" ? [] : `${prefix}${key}`.split("/").map(encodeURIComponent);
     const url = new URL([`${origin}${bucketPath}`, ...path].join("/"));
     for (const [name, value] of Object.entries(query ?? {})) url.searchParams.set(name, value);
-    const sizeBytes = body.reduce((sum, part) => sum + part.length, 0);
+    const sizeBytes = totalBytes(body);
     const sends = method === "PUT" || method === "POST";
     const signed = await new AwsV4Signer({
       accessKeyId: this.#credentials.accessKeyId,
@@ -154,7 +155,7 @@ export class S3Client {
       return {
         status,
         headers: found,
-        body: parts.length === 1 ? parts[0]! : Buffer.concat(parts),
+        body: joined(parts),
       };
     } finally {
       clearInterval(deadline);

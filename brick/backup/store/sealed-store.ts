@@ -1,3 +1,4 @@
+import { joined } from "../../memory/parts.ts";
 import { isSameSecret } from "../../same-secret.ts";
 import { KiB } from "../../sizes.ts";
 import {
@@ -212,5 +213,5 @@ function openPieces(head: Head, first: number, sealed: Buffer): Buffer | null {
     if (opened === null) return null;
     plain.push(opened);
   }
-  return plain.length === 1 ? plain[0]! : Buffer.concat(plain);
+  return joined(plain);
 }

@@ -1,3 +1,4 @@
+import { totalBytes } from "../../memory/parts.ts";
 import type { Clock } from "../../platform/platform.ts";
 import { askAlone, askServers, type ServerAnswer } from "./ask-servers.ts";
 import {
@@ -100,7 +101,7 @@ export class ServersStore implements BackupStore, TendedServers {
     const members = cutObject(codeOf(this.#code), parts);
     const put: PutHeader = {
       ...this.#code,
-      sizeBytes: parts.reduce((sum, part) => sum + part.length, 0),
+      sizeBytes: totalBytes(parts),
       storedMs: this.#clock.wallMs(),
       putId: this.#random(putIdBytes),
     };

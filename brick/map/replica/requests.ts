@@ -1,5 +1,6 @@
 import { type Point, replicasOf } from "../../cluster/cluster-state.ts";
 import { isTooOld } from "../../cluster/epochs.ts";
+import { joined } from "../../memory/parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
 import type { MapGroupRequest } from "../messages/group-messages.ts";
@@ -220,13 +221,9 @@ export function onWrite(replica: Replica, request: MapWriteRequest, answer: Answ
     // Copied: a slice of the request would keep its whole buffer in memory.
     key: key === null ? null : Buffer.from(key),
     holders: inline === null ? holders : inlineHolders(replica.view!),
-    inline: inline === null ? null : inOnePiece(inline),
+    inline: inline === null ? null : joined(inline),
   };
   propose(replica, role, draft, answerWhenCommitted(replica, role, answer));
-}
-
-function inOnePiece(parts: readonly Buffer[]): Buffer {
-  return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
 
 /** Changes several grains atomically, in one entry. */
