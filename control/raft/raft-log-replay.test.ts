@@ -76,7 +76,9 @@ test("a corrupt batch followed by intact ones is damage: its entries await repai
   const bytes = fileOf([entries(1, [1, 1]), entries(3, [1]), entries(4, [1])]);
   const at = bytes.indexOf("3.1");
   bytes[at]! ^= 1;
-  const { torn, log, lostThroughIndex } = replay(bytes, { batch: 3, lastIndex: 4, lastTerm: 1 });
+  const tail = { batch: 3, lastIndex: 4, lastTerm: 1 };
+  const { torn, log, lostThroughIndex, damage } = replay(bytes, tail);
+  assert(damage.some(({ fromBytes, toBytes }) => fromBytes <= at && at < toBytes));
   assert.equal(torn, null);
   assert.equal(lostThroughIndex, null);
   assert.deepEqual(log, [...entries(1, [1, 1]), { index: 3, term: 1 }, ...entries(4, [1])]);

@@ -88,7 +88,7 @@ export function replayLog(
     log,
     nextBatch: Math.max(wholeBatch, flushedBatch) + 1,
     torn,
-    damage: pieces.filter((piece) => piece.type === "gap"),
+    damage: pieces.flatMap(damageIn),
     files: files.map(({ number }) => {
       const own = pieces.filter((piece) => piece.file === number);
       return { number, highestIndex: highestIndex(own) };
@@ -117,6 +117,13 @@ function withoutTornEnd(pieces: readonly Piece[], lastBatch: number, flushedBatc
     return { torn: null, whole: pieces, wholeBatch };
   }
   return { torn: truncationPoint(pieces, end), whole: pieces.slice(0, end), wholeBatch };
+}
+
+/** The piece's byte range, if it is a gap or a record with a damaged payload. */
+function damageIn(piece: Piece): Replayed["damage"] {
+  if (piece.type === "gap") return [piece];
+  const { whole, offsetBytes } = piece.record;
+  return whole ? [] : [{ file: piece.file, fromBytes: offsetBytes, toBytes: endOf(piece) }];
 }
 
 function endOf(piece: Piece): number {
