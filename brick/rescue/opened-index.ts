@@ -32,7 +32,7 @@ export interface OpenedIndex {
 export async function openIndex(files: StoppedFiles): Promise<OpenedIndex> {
   const sound = await orNull(async () => {
     const kv = await files.copyKv(folder);
-    return incompleteTables(kv).length === 0 ? kv : null;
+    return countTables(kv).short.length === 0 ? kv : null;
   });
   if (sound !== null) return { kv: sound, lost: [], fault: null };
   const salvaged = await orNull(() => files.salvageKv(folder, mapKeys));
@@ -49,13 +49,17 @@ async function orNull<T>(act: () => Promise<T>): Promise<T | null> {
   }
 }
 
-/** The key ranges that may be lost. If a gap's end is unknown, sector counts reveal the losses. */
+/**
+ * The key ranges that may be lost. If a gap's end is unknown, only its sector counts can show that
+ * a map table is whole. They follow the records in a file, so a truncation may have taken them too.
+ */
 function lostIn({ kv, gaps }: SalvagedKv): KeyRange[] {
   const known = gaps.flatMap(({ first, end }) => (end === null ? [] : [{ first, end }]));
   const truncations = gaps.filter(({ end }) => end === null).map(({ first }) => first);
   if (gaps.length > 0 && truncations.length === 0) return known;
   const from = truncations.sort(Buffer.compare)[0] ?? mapKeys.first;
-  const tables = incompleteTables(kv).filter(({ end }) => from.compare(end) < 0);
+  const { short, uncounted } = countTables(kv);
+  const tables = [...short, ...uncounted].filter(({ end }) => from.compare(end) < 0);
   const truncated = tables.map(({ first, end }) => ({
     first: from.compare(first) > 0 ? from : first,
     end,
@@ -64,10 +68,12 @@ function lostIn({ kv, gaps }: SalvagedKv): KeyRange[] {
 }
 
 /**
- * Finds map tables that hold fewer mapped sectors than the checkpoint says they should. This
- * happens because RocksDB silently opens without its newest files if it has lost their list.
+ * Compares the map tables with the checkpoint. `short` ones hold fewer mapped sectors than it says,
+ * as when RocksDB has lost the list of its newest files and silently opens without them. It does
+ * not mention the `uncounted` ones.
  */
-function incompleteTables(kv: Kv): KeyRange[] {
+function countTables(kv: Kv): { short: KeyRange[]; uncounted: KeyRange[] } {
+  const counted = new Set<string>();
   /** For each table and branch: the mapped sectors found, minus the checkpoint's count. */
   const differences = new Map<string, number>();
   const count = (table: Buffer, branch: number, sectors: number) => {
@@ -80,15 +86,22 @@ function incompleteTables(kv: Kv): KeyRange[] {
     const state = key[1] === stateByte ? decodeCheckpoint(value) : null;
     if (state === null) continue;
     const table = tablePrefix("base", state.shard, state.metadata.incarnation);
+    counted.add(table.toString("latin1"));
     for (const [branch, sectors] of state.mapped) count(table, branch, -sectors);
   }
-  // More sectors than expected are harmless: that happens in a table that is being deleted.
-  const short = [...differences].filter(([, difference]) => difference < 0);
-  const tables = new Set(short.map(([name]) => name.slice(0, tablePrefixBytes)));
-  return [...tables].map((name) => {
-    const first = Buffer.from(name, "latin1");
-    return { first, end: Buffer.concat([first, aboveRecords]) };
-  });
+  const short = new Set<string>();
+  const uncounted = new Set<string>();
+  for (const [name, difference] of differences) {
+    const table = name.slice(0, tablePrefixBytes);
+    if (!counted.has(table)) uncounted.add(table);
+    else if (difference < 0) short.add(table);
+  }
+  return { short: [...short].map(keysOfTable), uncounted: [...uncounted].map(keysOfTable) };
+}
+
+function keysOfTable(prefix: string): KeyRange {
+  const first = Buffer.from(prefix, "latin1");
+  return { first, end: Buffer.concat([first, aboveRecords]) };
 }
 
 function* pairsIn(kv: Kv, { first, end }: KeyRange): IterableIterator<[Buffer, Buffer]> {

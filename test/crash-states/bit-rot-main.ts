@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { parseArgs } from "node:util";
+import { inspect, parseArgs } from "node:util";
 import { bitRot } from "./bit-rot.ts";
 import { indexRot } from "./index-rot.ts";
 import { raftRot } from "./raft-rot.ts";
@@ -60,6 +60,6 @@ try {
   const ofRescue = await rescueRot({ seed, damagesMin: rescue, folder });
   process.stdout.write(`rescue: ${JSON.stringify(ofRescue)}\n`);
 } catch (error) {
-  process.stdout.write(`${error instanceof Error ? error.stack : String(error)}\n`);
+  process.stdout.write(`${inspect(error)}\n`);
   process.exit(1);
 }

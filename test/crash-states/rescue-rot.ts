@@ -19,7 +19,7 @@ const livesMax = 4;
 const burstsPerLife = 80;
 const burstChanges = 16;
 const damagesPerStore = 50;
-/** Small enough that segments are recycled, so the log alone cannot rebuild the index. */
+/** The log has many segments. For recycled ones, see rescue-without-index.test.ts. */
 const options = {
   capacityBytes: 32 * MiB,
   segmentBytes: 256 * KiB,
@@ -218,8 +218,11 @@ async function rescue(folder: string, work: string, versions: Versions, segment:
   const files = new RealStoppedFiles(folder, work);
   try {
     const bricks = await StoppedBricks.open({ log: () => {} }, [{ files, identity: null }]);
-    const record = bricks?.state.volumes[volumeName];
-    if (bricks === null || record === undefined) return null;
+    const record = bricks.state.volumes[volumeName];
+    if (record === undefined) {
+      await bricks.close();
+      return null;
+    }
     const volume = bricks.volume(record);
     const { lost, old } = await compare(volume, versions);
     const found = { lostSectors: lost.length, oldSectors: old.length };

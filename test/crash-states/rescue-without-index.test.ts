@@ -1,11 +1,14 @@
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, globSync, mkdtempSync, rmSync, statSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { test } from "node:test";
+import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { grainBytes, KiB, MiB } from "../../brick/sizes.ts";
+import { memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
+import { openRealKv } from "../../brick/platform/linux/kv-io.ts";
+import { grainBytes, KiB, MiB, sectorBytes } from "../../brick/sizes.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
+import { walkVolume } from "../../tools/endisk/rescue/rescue-walk.ts";
 import { StoppedBricks } from "../../tools/endisk/rescue/stopped-bricks.ts";
 import { RealStoppedFiles } from "../../tools/endisk/rescue/stopped-files-io.ts";
 import { goldenVolume, makeVolume, openGolden, volumeName } from "../formats/golden-brick.ts";
@@ -19,42 +22,81 @@ const options = {
   gcOptions: { garbageShare: 0, idleMs: 0 },
 };
 
-async function write(volume: Volume, grain: number, content: number): Promise<void> {
-  // A whole grain would go to a slot, and leave the log alone.
-  const bytes = Buffer.alloc(grainBytes - 512, content);
+const grainCount = 192;
+
+async function write(volume: Volume, grain: number, bytes: Buffer): Promise<void> {
   while (!(await volume.write(grain * grainBytes, [bytes])).ok) await sleep(20);
 }
 
-async function freshness(folder: string): Promise<string> {
+/** Returns how fresh a rescue calls the volume, and how many grains it gets or reports as lost. */
+async function rescue(folder: string) {
   const work = `${folder}-work`;
   const files = new RealStoppedFiles(folder, work);
   const bricks = await StoppedBricks.open({ log: () => {} }, [{ files, identity: null }]);
-  const { code } = bricks!.freshnessOf(bricks!.volume(bricks!.state.volumes[volumeName]!));
-  await bricks!.close();
+  const volume = bricks.volume(bricks.state.volumes[volumeName]!);
+  const found = { freshness: bricks.freshnessOf(volume).code, rescued: 0, lost: 0 };
+  await walkVolume(volume, async (grain) => {
+    if (grain.grain >= grainCount) return [];
+    const { content } = (await volume.read(grain))[0]!;
+    if (typeof content === "string") found.lost += 1;
+    else if (content.equals(contentOf(grain.grain))) found.rescued += 1;
+    return [];
+  });
+  await bricks.close();
   await files.close();
   rmSync(work, { recursive: true });
-  return code;
+  return found;
+}
+
+function contentOf(grain: number): Buffer {
+  return Buffer.alloc(grainBytes, `grain ${grain} `);
+}
+
+const folder = mkdtempSync(path.join(tmpdir(), "endisk-rescue-"));
+const used = path.join(folder, "used");
+after(() => rmSync(folder, { recursive: true }));
+
+before(async () => {
+  const node = await openGolden(used, options);
+  await makeVolume(node);
+  await makeVolume(node, "busy", "ce".repeat(16));
+  const volume = await goldenVolume(node);
+  for (let grain = 0; grain < grainCount; grain += 1) await write(volume, grain, contentOf(grain));
+  const busy = await goldenVolume(node, "busy");
+  for (let count = 0; node.store.superblock.recycled < 20; count += 1) {
+    // A whole grain would go to a slot, and leave the log alone.
+    await write(busy, count % 8, Buffer.alloc(grainBytes - sectorBytes, count));
+    if (count % 16 === 0) await node.store.checkpoint();
+  }
+  await node.close();
+  // A start moves the index's write-ahead log into a table.
+  await (await openRealKv(path.join(used, "index"), memoryPartsDefault)).close();
+});
+
+function copyOfBrick(name: string): string {
+  const copy = path.join(folder, name);
+  cpSync(used, copy, { recursive: true });
+  return copy;
 }
 
 test("a rescue is reported as incomplete if the index is lost and the log was recycled", async () => {
-  const folder = mkdtempSync(path.join(tmpdir(), "endisk-rescue-"));
-  const [used, copy] = [path.join(folder, "used"), path.join(folder, "copy")];
-  try {
-    const node = await openGolden(used, options);
-    await makeVolume(node);
-    await makeVolume(node, "busy", "ce".repeat(16));
-    await write(await goldenVolume(node), 0, 1);
-    const busy = await goldenVolume(node, "busy");
-    for (let count = 0; node.store.superblock.recycled < 20; count += 1) {
-      await write(busy, count % 8, count);
-      if (count % 16 === 0) await node.store.checkpoint();
-    }
-    await node.close();
-    cpSync(used, copy, { recursive: true });
-    assert.equal(await freshness(copy), "newest");
-    rmSync(path.join(copy, "index"), { recursive: true });
-    assert.equal(await freshness(copy), "incomplete");
-  } finally {
-    rmSync(folder, { recursive: true });
+  const copy = copyOfBrick("lost");
+  assert.deepEqual(await rescue(copy), { freshness: "newest", rescued: grainCount, lost: 0 });
+  rmSync(path.join(copy, "index"), { recursive: true });
+  assert.equal((await rescue(copy)).freshness, "incomplete");
+});
+
+test("what a truncated index has lost is never rescued as zeros", async () => {
+  const copy = copyOfBrick("truncated");
+  const tables = globSync(path.join(copy, "index", "*.sst"));
+  assert.equal(tables.length, 1);
+  const { size } = statSync(tables[0]!);
+  let cutsInMap = 0;
+  for (let tenths = 9; tenths >= 1; tenths -= 1) {
+    truncateSync(tables[0]!, Math.floor((size * tenths) / 10));
+    const { rescued, lost } = await rescue(copy);
+    if (rescued > 0 && lost > 0) cutsInMap += 1;
+    assert.equal(rescued + lost, grainCount, `with ${tenths} tenths of the file`);
   }
+  assert(cutsInMap > 0);
 });

@@ -36,6 +36,13 @@ export const moduleMutants: readonly Mutant[] = [
       instead: "isLossy ||",
       scenario: "a rescue is reported as incomplete if the index is lost and the log was recycled",
     },
+    {
+      name: "a rescue takes a truncated map table for a whole one",
+      file: "brick/rescue/opened-index.ts",
+      text: "[...short, ...uncounted]",
+      instead: "short",
+      scenario: "what a truncated index has lost is never rescued as zeros",
+    },
   ]),
   ...inFile("brick/store/store.test.ts", [
     {
