@@ -78,16 +78,14 @@ export class ChunkSources {
     const lengthBytes = slices === null ? undefined : slices.count * hashSliceBytes;
     const bytes = this.#attached.chunks.get(key, wholePart, fromBytes, lengthBytes);
     if (bytes === undefined) return false;
-    if (isLent(bytes)) part.read.memories.push(memoryOf(bytes));
-    this.#receiver.chunkFound(part, index, bytes, fromBytes);
+    this.#deliver(part, index, bytes, fromBytes, isLent(bytes) ? memoryOf(bytes) : null);
     return true;
   }
 
   #takeFromReadAhead(part: Part, index: number): boolean {
     const ahead = this.#ahead.takeChunk(plainKeyOf(part.extents[index]!));
     if (ahead === null) return false;
-    if (ahead.memory !== null) part.read.memories.push(ahead.memory);
-    this.#receiver.chunkFound(part, index, ahead.bytes, 0);
+    this.#deliver(part, index, ahead.bytes, 0, ahead.memory);
     return true;
   }
 
@@ -148,11 +146,16 @@ export class ChunkSources {
     // Do not cache a chunk that a sequential read consumes whole: it won't be needed again soon.
     const takesAll = part.endSector - part.firstSector >= extent.chunkSectors;
     if (!part.read.sequential || !takesAll) this.#attached.chunks.put(plainKeyOf(extent), bytes);
-    if (memory !== null) {
-      memory.hold();
-      part.read.memories.push(memory);
-    }
-    this.#receiver.chunkFound(part, index, bytes, 0);
+    memory?.hold();
+    this.#deliver(part, index, bytes, 0, memory);
+  }
+
+  /** Takes over one reference to `memory`. A scattered part copies what it needs at once. */
+  #deliver(part: Part, index: number, bytes: Buffer, fromBytes: number, memory: LentMemory | null) {
+    const { isScattered, read } = part;
+    if (memory !== null && !isScattered) read.memories.push(memory);
+    this.#receiver.chunkFound(part, index, bytes, fromBytes);
+    if (isScattered) memory?.release();
   }
 }
 

@@ -18,7 +18,9 @@ import type { HeldRange } from "./range-lock.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import {
   assemble,
+  beginBatch,
   beginRound,
+  copyNeeded,
   overlapping,
   type Part,
   partsOf,
@@ -88,7 +90,7 @@ class ReadOperation extends Operation implements Reading {
     if (!hasBegun && attached.ranges.isBeingWritten(this.offsetBytes, endBytes))
       return waitTexts.lock;
     const part = (hasBegun ? this.parts : partsOf(this)).find(
-      ({ round, missing }) => round === 0 || missing > 0,
+      ({ round, chunks }) => round === 0 || chunks.includes(undefined),
     );
     if (part === undefined) return attached.answerWait();
     if (part.round > 0) {
@@ -409,21 +411,23 @@ export class Reads implements ChunkReceiver {
       return;
     }
     beginRound(part, extents);
+    this.#fetchBatch(part);
+  }
+
+  #fetchBatch(part: Part): void {
     const { round } = part;
-    for (let index = 0; index < extents.length; index += 1) {
-      const first = extents.findIndex((other) => shareFetch(other, extents[index]!));
-      if (first === index) this.#sources.fetch(part, index, round);
-    }
+    for (const index of beginBatch(part)) this.#sources.fetch(part, index, round);
     this.#chunkReady(part);
   }
 
   chunkFound(part: Part, index: number, bytes: Buffer, fromBytes: number): void {
     const { extents, chunks } = part;
+    const found = { bytes, fromBytes };
     for (let at = index; at < extents.length; at += 1) {
       if (!shareFetch(extents[index]!, extents[at]!)) continue;
-      chunks[at] = { bytes, fromBytes };
-      this.#chunkReady(part);
+      chunks[at] = part.isScattered ? copyNeeded(part, extents[at]!, found) : found;
     }
+    this.#chunkReady(part);
   }
 
   /**
@@ -456,7 +460,15 @@ export class Reads implements ChunkReceiver {
 
   #chunkReady(part: Part): void {
     part.missing -= 1;
-    if (part.missing === 0) this.#partReady(part.read);
+    if (part.missing !== 0) return;
+    if (part.nextIndex === part.extents.length) this.#partReady(part.read);
+    else {
+      this.#attached.platform.clock.soon(() => {
+        if (part.read.answered) return;
+        this.#fetchBatch(part);
+        this.#sources.flush();
+      });
+    }
   }
 
   #partReady(read: Reading): void {

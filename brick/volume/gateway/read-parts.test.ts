@@ -10,7 +10,7 @@ import {
 } from "../../../test/testing/volume/gateway-bench.ts";
 import { noOwner } from "../../chunk/owner.ts";
 import { Prng } from "../../platform/prng.ts";
-import { KiB } from "../../sizes.ts";
+import { KiB, sectorBytes } from "../../sizes.ts";
 import { shareFetch } from "./read-parts.ts";
 
 test("one read of a partly overwritten chunk serves all that is left of it", async () => {
@@ -45,3 +45,31 @@ test("extents share a fetch only if they have the same chunk, place, owner and f
     assert.ok(!shareFetch(first, { ...later, ...change }), Object.keys(change)[0]);
   }
 });
+
+for (const [kind, volume] of Object.entries({
+  plain: {},
+  encrypted: { keyDomain: 3, keyCheck: "0".repeat(32) },
+})) {
+  test(`a read of ${kind} sectors from 128 large chunks takes little memory`, async () => {
+    const bench = makeBench(makeCluster(1, volume, 2), uncached);
+    const own = bench.cluster.brick(1);
+    const prng = new Prng(1);
+    const grain = Buffer.alloc(64 * KiB);
+    for (let at = 0; at < grain.length; at += sectorBytes) {
+      await write(bench, at, Buffer.from(prng.fill(grain.subarray(at))));
+    }
+    for (const atHand of [false, true]) {
+      own.atHand = atHand;
+      // The second read is sequential, so it fetches whole chunks.
+      for (const at of [3 * sectorBytes, 63 * sectorBytes]) {
+        own.ownReads = 0;
+        const reading = bench.gateway.read(at, 30 * KiB);
+        assert.ok(own.ownReads <= 6, `${own.ownReads} chunks were read at once`);
+        const result = await bench.cluster.time.until(reading);
+        assert.ok(result.ok && bytesOf(result).equals(grain.subarray(at, at + 30 * KiB)));
+        const kept = [...new Set(result.buffers.map(({ buffer }) => buffer))];
+        assert.ok(kept.reduce((sum, { byteLength }) => sum + byteLength, 0) <= 512 * KiB);
+      }
+    }
+  });
+}

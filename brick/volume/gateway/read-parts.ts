@@ -3,11 +3,19 @@ import { rangeToDecrypt, type VolumeCipher } from "../../crypt/volume-cipher.ts"
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { Allocate } from "../../memory/pooled-results.ts";
+import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { slicesFor } from "../chunks/slice-plan.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";
 
 const zeroGrain = Buffer.alloc(grainBytes);
+/**
+ * The most bytes of chunks that one part fetches at a time. A host can leave each sector of a grain
+ * in another large chunk, and those chunks take up to 128 times the memory of the read.
+ */
+const batchBytesMax = 3 * grainBytes;
+/** In a shared pool, each copy would keep the chunks beside it alive. */
+const sectorCopies = new SmallBufferPool(grainBytes);
 const noExtents: readonly Extent[] = [];
 
 /** Data of a chunk, starting at offset `fromBytes` within it. */
@@ -27,6 +35,11 @@ export interface Part {
   extents: readonly Extent[];
   /** The data for each extent, or undefined until it has been fetched. */
   chunks: (ChunkBytes | undefined)[];
+  /** The first extent of the next batch. */
+  nextIndex: number;
+  /** Whether the chunks take several batches. The part then keeps copies of only its sectors. */
+  isScattered: boolean;
+  /** The fetches of this batch that have not ended. */
   missing: number;
   /** Counts look-ups of the map record, so that chunks requested after an older one are ignored. */
   round: number;
@@ -78,6 +91,8 @@ function partFrom(read: Reading, grain: number, endBytes: number): Part {
     isRestored: true,
     extents: noExtents,
     chunks: [],
+    nextIndex: 0,
+    isScattered: false,
     missing: 0,
     round: 0,
     lostKeys: null,
@@ -127,7 +142,37 @@ export function beginRound(part: Part, extents: readonly Extent[]): void {
   part.round += 1;
   part.extents = extents;
   part.chunks = new Array<ChunkBytes | undefined>(extents.length);
-  part.missing = extents.length + 1;
+  part.nextIndex = 0;
+}
+
+/** Returns the indexes of the extents to fetch now. */
+export function beginBatch(part: Part): number[] {
+  const { extents } = part;
+  const batch: number[] = [];
+  for (let batchBytes = 0; part.nextIndex < extents.length; part.nextIndex += 1) {
+    const extent = extents[part.nextIndex]!;
+    if (extents.findIndex((other) => shareFetch(other, extent)) < part.nextIndex) continue;
+    batchBytes += extent.chunkSectors * sectorBytes;
+    if (batchBytes > batchBytesMax) break;
+    batch.push(part.nextIndex);
+  }
+  part.isScattered ||= part.nextIndex < extents.length;
+  part.missing = batch.length + 1;
+  return batch;
+}
+
+/** Copies the sectors that the extent refers to, as whole encryption units if it has those. */
+export function copyNeeded(part: Part, extent: Extent, found: ChunkBytes): ChunkBytes {
+  const { firstSector, endSector } =
+    extent.keyDomain === undefined
+      ? { firstSector: extent.firstSector, endSector: extent.firstSector + extent.sectorCount }
+      : rangeToDecrypt(extent, part.firstSector, part.endSector).wanted;
+  const offsetOf = (sector: number) =>
+    Math.max(0, (extent.chunkSector + sector - extent.firstSector) * sectorBytes - found.fromBytes);
+  const needed = found.bytes.subarray(offsetOf(firstSector), offsetOf(endSector));
+  const bytes = sectorCopies.take(needed.length);
+  bytes.set(needed);
+  return { bytes, fromBytes: found.fromBytes + offsetOf(firstSector) };
 }
 
 /**
