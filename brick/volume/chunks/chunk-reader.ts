@@ -285,7 +285,8 @@ export class ChunkReader {
         return;
       }
     }
-    if (result !== null) {
+    // A brick that is too busy to read may still have a good copy.
+    if (result !== null && result.status !== getStatus.io) {
       search.without.add(brick);
       search.isBrief &&= result.status === getStatus.absent;
       this.#countBadCopy(search, brick, result.status === getStatus.absent ? "missing" : "damaged");

@@ -38,6 +38,8 @@ export interface Carried {
 
 /** The delay before a copy retries a chunk that it did not find. */
 const retryEveryMs = 100;
+/** The most fetches in flight. A step may have 8,192, which would fill the holders' read queues. */
+const batchSharesMax = 128;
 
 /**
  * Copies by reading and writing, where the target can't refer to the source's chunks:
@@ -86,27 +88,39 @@ export class CopyCarrier {
     const cipher = this.#attached.cipherOf(source);
     const plain = Buffer.alloc(step.lengthBytes);
     const shares = sharesOf(step);
-    let waiting = shares.length + 1;
+    const { reader, platform } = this.#attached;
+    let waiting = 0;
     let ended = false;
     const end = (why: "again" | VolumeFault | null) => {
       if (ended || this.#abandoned) return;
       waiting -= 1;
       if (why === null && waiting > 0) return;
+      if (why === null && shares.length > 0) {
+        platform.clock.soon(fetchBatch);
+        return;
+      }
       ended = true;
       if (why === null) ready(splitWrite(step.toBytes, [plain]));
       else if (why !== "again") failed(why);
       else {
-        this.#attached.platform.clock.after(retryEveryMs, () => {
+        platform.clock.after(retryEveryMs, () => {
           if (!this.#abandoned) again();
         });
       }
     };
-    const { reader } = this.#attached;
-    for (const share of shares) {
-      reader.fetch(share.extent, (outcome) => end(this.#take(step, share, cipher, outcome, plain)));
-    }
-    reader.flush();
-    end(null);
+    const fetchBatch = () => {
+      if (this.#abandoned) return;
+      const batch = shares.splice(0, batchSharesMax);
+      waiting = batch.length + 1;
+      for (const share of batch) {
+        reader.fetch(share.extent, (outcome) =>
+          end(this.#take(step, share, cipher, outcome, plain)),
+        );
+      }
+      reader.flush();
+      end(null);
+    };
+    fetchBatch();
   }
 
   /** Copies one source extent's bytes to `into`. Returns null, "again" to retry, or a fault. */

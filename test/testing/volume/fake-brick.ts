@@ -46,6 +46,8 @@ export class FakeBrick {
   atHand = false;
   ownReads = 0;
   checkedGets = 0;
+  /** Whether gets are refused, as when too many reads are waiting. */
+  isOverloaded = false;
   /** How long a local read of slices takes if it is not synchronous. */
   ownReadMs = 0;
   /** Each chunk's hash tree (outboard), computed when the chunk was stored. */
@@ -106,7 +108,7 @@ export class FakeBrick {
       const results = decodeChunkGet(body)!.map((key) => {
         const bytes = this.chunks.get(key.toString("hex"));
         if (bytes === undefined) return { status: getStatus.absent };
-        return { status: getStatus.found, bytes };
+        return this.isOverloaded ? { status: getStatus.io } : { status: getStatus.found, bytes };
       });
       if (asksForCheck(body)) this.checkedGets += 1;
       reply(encodeChunkGetReply(results));
