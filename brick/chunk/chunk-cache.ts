@@ -1,4 +1,4 @@
-import { allocateForRead } from "../memory/read-buffers.ts";
+import { allocateForRead } from "../memory/lent-memory.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { chunkKeyBytes } from "./key.ts";
 

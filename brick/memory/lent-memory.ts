@@ -45,6 +45,11 @@ export function lend(lengthBytes: number): Buffer {
   return bytes;
 }
 
+/** An uninitialized buffer for a read. If it `isLent`, it may be given back after use. */
+export function allocateForRead(lengthBytes: number): Buffer {
+  return lengthBytes < lentBytesMin ? Buffer.allocUnsafe(lengthBytes) : lend(lengthBytes);
+}
+
 /** How many bytes after a page boundary the memory begins. */
 export function offsetInPage(memory: ArrayBuffer | Buffer): number {
   return Number(koffi.address(memory) % BigInt(pageBytes));

@@ -236,9 +236,7 @@ class ReplayedLog {
   }
 
   #add(key: Buffer, entry: ChunkEntry): void {
-    // The encoded entry is a slice of shared memory, which the batch may outlive.
-    const value = Buffer.from(encodeChunkEntry(entry));
-    this.#entries.push({ key: chunkKvKey(key), value });
+    this.#entries.push({ key: chunkKvKey(key), value: encodeChunkEntry(entry) });
     if (this.#entries.length >= batchEntriesMax) this.write();
   }
 

@@ -2,8 +2,7 @@ import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import path from "node:path";
 import { assert } from "../../assert.ts";
-import { giveBack, isLent } from "../../memory/lent-memory.ts";
-import { allocateForRead } from "../../memory/read-buffers.ts";
+import { allocateForRead, giveBack, isLent } from "../../memory/lent-memory.ts";
 import { KiB } from "../../sizes.ts";
 import type { Log } from "../log-levels.ts";
 import {
