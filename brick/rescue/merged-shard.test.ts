@@ -11,6 +11,7 @@ import {
   type ReplicaMetadata,
 } from "../map/replica/replica-metadata.ts";
 import { Prng } from "../platform/prng.ts";
+import type { KeyRange } from "./key-range.ts";
 import { MergedShard } from "./merged-shard.ts";
 import { StoppedMap } from "./stopped-map.ts";
 
@@ -26,9 +27,12 @@ const firstView: ShardView = {
 const nextView: ShardView = { ...firstView, view: 2, primary: 2, members: [2] };
 
 /** The map of brick 1, which left the shard after the first view and knows only the old volume. */
-async function stoppedMap(changes: Partial<ReplicaMetadata> = {}): Promise<StoppedMap> {
+async function stoppedMap(
+  changes: Partial<ReplicaMetadata> = {},
+  lost: KeyRange[] = [],
+): Promise<StoppedMap> {
   const kv = await stoppedFiles(new SimDiskStore(new Prng(1))).emptyKv();
-  const map = new StoppedMap(1, { kv, lost: [], fault: null });
+  const map = new StoppedMap(1, { kv, lost, fault: null });
   const metadata = { ...emptyMetadata(1), number: 1, promised: 1, accepted: 1, ...changes };
   metadata.windows.fence(oldBranch, 1, 1);
   const tag = Buffer.alloc(recordTagBytes);
@@ -68,4 +72,12 @@ test("a shard is incomplete if its map records existed only in an index that is 
   const shard = MergedShard.merge(0, [map], [firstView])!;
   assert.ok(!shard.isComplete);
   assert.ok(!wholeGrains(shard, oldBranch));
+});
+
+test("a grain whose record is lost is unwritten only if a complete replica says so", async () => {
+  const all = [{ first: Buffer.alloc(0), end: Buffer.from([0xff]) }];
+  for (const damaged of [false, true]) {
+    const maps = [await stoppedMap({ damaged }, all), await stoppedMap({ damaged })];
+    assert.equal(wholeGrains(MergedShard.merge(0, maps, [firstView])!, oldBranch), !damaged);
+  }
 });

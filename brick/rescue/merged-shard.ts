@@ -154,7 +154,8 @@ export class MergedShard {
     return {
       grain,
       extents: layOver(spare?.extents ?? [], since),
-      isWhole: spare?.isWhole ?? true,
+      // A spare that lacks changes cannot tell that a sector was never written.
+      isWhole: this.#spare.isComplete && (spare?.isWhole ?? true),
     };
   }
 
