@@ -195,7 +195,7 @@ export class CopyService {
   async #keep({ key, owner, sources }: WantedChunk, first: Buffer | string): Promise<CopyOutcome> {
     const { calls, store } = this.#deps;
     let bytes = first;
-    if (typeof bytes === "string") bytes = (await fetchFragment(calls, key, sources)) ?? bytes;
+    if (typeof bytes === "string") bytes = await fetchFragment(calls, key, sources);
     for (const source of sources.slice(first === "away" ? 1 : 0)) {
       if (typeof bytes === "string") bytes = await fetchChunk(calls, key, source);
     }

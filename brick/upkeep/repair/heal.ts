@@ -102,7 +102,9 @@ export class Heal {
       this.#queue.delete(name);
       if (healed === "later") {
         this.#queue.set(name, { key, atMs: nowMs + this.#options.healRetryMs });
-        this.#healing.noteError("a damaged chunk waits for a brick that is down, or for space");
+        this.#healing.noteError(
+          "a damaged chunk waits for a brick that is down or busy, or for space",
+        );
       }
       const bytes = typeof healed === "number" ? healed : 0;
       return Math.max(1, (bytes / this.#options.healBytesPerSecond) * 1000);
@@ -127,9 +129,9 @@ export class Heal {
     const up = order.filter((brick) => isReachable(brickOf(state(), brick)));
     const rebuilt = await fetchFragment(calls, key, up);
     if (this.#healing.isStopped) return 0;
-    if (rebuilt !== null) return this.#replace(key, rebuilt);
+    if (typeof rebuilt !== "string") return this.#replace(key, rebuilt);
     if (!this.#queue.has(keyName(key))) return 0;
-    if (isAnyBrickDown) return "later";
+    if (isAnyBrickDown || rebuilt === "away") return "later";
     // The read error may have been transient, so try the local copy once more.
     this.#storing = store.chunks.recheck(key);
     if (!(await this.#storing)) this.#deps.suspect(key);

@@ -135,3 +135,16 @@ test("stuck and deferred work backs off, until something changes", () => {
     assert.ok(!walk.isDue(stuckRetryMs - 1) && walk.isDue(stuckRetryMs));
   }
 });
+
+test("a shard that waits for the coder is scanned again soon after a change", () => {
+  const walk = new RepairWalk();
+  walk.setGoal("a");
+  for (let scans = 0; scans < 2; scans += 1) {
+    walk.begin(0);
+    walk.noteDeferred({ blockedBytes: 0 }, 1);
+    walk.finish(0);
+  }
+  assert(!walk.isDue(retryMs));
+  walk.noteChanges(1);
+  assert(walk.isDue(retryMs));
+});

@@ -187,7 +187,8 @@ export class RepairWalk extends ShardWalk {
       this.#setPass(null);
       return;
     }
-    const pauseMs = this.deferred.count === this.#foundDeferred.count ? stuckRetryMs : retryMs;
+    const { count, blockedBytes } = this.#foundDeferred;
+    const pauseMs = blockedBytes > 0 && count === this.deferred.count ? stuckRetryMs : retryMs;
     this.deferred = this.#foundDeferred;
     if (this.deferred.count > 0) this.#rescanMs = nextCountMs(this.#begunMs, nowMs, pauseMs);
     this.#short = this.#found;

@@ -11,7 +11,7 @@ import type { TableEntry } from "../../map/table/cached-records.ts";
 import { hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
-import { sectorBytes } from "../../sizes.ts";
+import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { isRaisedByCoder } from "../repair/raise-plan.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import { addCounts, type CodeCounts } from "./code-counts.ts";
@@ -20,7 +20,7 @@ import { planCoding } from "./code-plan.ts";
 import { CodeWalk } from "./code-walk.ts";
 import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
 import { type RewriteOptions, rewriteOptionsDefault } from "./rewrite-options.ts";
-import { rewriteChunksMax } from "./rewrite-plan.ts";
+import { rewriteChunksMax, sourcesReadFor } from "./rewrite-plan.ts";
 import { type GrainInShard, readRecords } from "./rewrite-records.ts";
 
 /**
@@ -140,7 +140,7 @@ export class Coder {
     const batchChunks = isShort || share.areHostsBusy ? 1 : idleBatchChunks;
     let chunkCount = 0;
     const batches = Map.groupBy(plans, ({ task }) => {
-      chunkCount += task.chunks.length;
+      chunkCount += weightOf(task);
       return Math.ceil(chunkCount / batchChunks);
     });
     return runTasks(page, [...batches.values()], batchesInFlightMax, (batch) =>
@@ -226,6 +226,15 @@ export class Coder {
     const lastOp = Math.max(...records.map(({ value }) => value.op));
     return { task: { at, chunks, ...wanted }, counts, lastOp, isWarm: lastOp > coldOp };
   }
+}
+
+/** A task counts as its new chunks, or as the full chunks that it reads, if those are more. */
+function weightOf({ chunks }: RewriteTask): number {
+  const readSectors = sourcesReadFor(chunks).reduce(
+    (sum, { chunkSectors }) => sum + chunkSectors,
+    0,
+  );
+  return Math.max(chunks.length, readSectors / sectorsPerGrain);
 }
 
 /** Whether enough bricks are up and have space for the wanted form, with its whole redundancy. */

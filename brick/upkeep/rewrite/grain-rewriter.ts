@@ -38,7 +38,13 @@ import { noHooks, VolumeStats } from "../../volume/stats.ts";
 import { UnreadRecords } from "../gc/unread-records.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
 import { storedFormOf } from "./code-plan.ts";
-import { contentOf, type NewChunk, type Source, type StoredChunk } from "./rewrite-plan.ts";
+import {
+  contentOf,
+  type NewChunk,
+  type Source,
+  type StoredChunk,
+  sourcesReadFor,
+} from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
 import { FragmentWriter, storeTimeoutMs } from "./store-fragments.ts";
 
@@ -177,9 +183,8 @@ export class GrainRewriter {
 
   /** Step 1: reads and verifies the old chunks into `memory`, as far as they can be read now. */
   async #read(tasks: readonly RewriteTask[], memory: LentMemory): Promise<Map<Source, Buffer>> {
-    const parts = tasks.flatMap(({ chunks }) => chunks.flatMap((chunk) => chunk.parts));
     // Large chunks go first: they lie side by side, so that one disk read can get several.
-    const sources = [...new Set(parts.map(({ source }) => source))].sort(
+    const sources = sourcesReadFor(tasks.flatMap(({ chunks }) => chunks)).sort(
       (a, b) => b.chunkSectors - a.chunkSectors,
     );
     const found = new Map<Source, Buffer>();

@@ -286,3 +286,8 @@ function addJoined(extents: Extent[], next: Extent): void {
   if (!goesOn) extents.push(next);
   else extents[extents.length - 1] = { ...last, sectorCount: last.sectorCount + next.sectorCount };
 }
+
+/** The old chunks from which these new ones are made, each once. */
+export function sourcesReadFor(chunks: readonly NewChunk[]): Source[] {
+  return [...new Set(chunks.flatMap(({ parts }) => parts.map(({ source }) => source)))];
+}

@@ -2,10 +2,13 @@ import type { ChunkCache } from "../../chunk/chunk-cache.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, plainKeyOf } from "../../map/table/grain.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
-import { grainBytes, sectorsPerGrain } from "../../sizes.ts";
+import { grainBytes, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import { type FetchOutcome, lossName } from "../chunks/fetch-outcome.ts";
 import { assemble } from "../gateway/read-parts.ts";
+
+/** The most chunks of a grain that are held at a time. Each sector may lie in another large one. */
+const batchExtentsMax = 16;
 
 /** A chunk's data in pooled memory, which is reused after `release`. */
 interface BorrowedChunk {
@@ -50,20 +53,26 @@ export class GrainChunks {
     cipher: VolumeCipher | null,
     mayBeReleased = false,
   ): Promise<GrainRead> {
-    const found = await Promise.all(extents.map((extent) => this.#borrow(extent, mayBeReleased)));
-    const chunks = found.filter((chunk) => chunk.ok);
-    try {
-      const missing = found.find((chunk) => !chunk.ok);
-      if (missing !== undefined) return missing;
-      const parts: Buffer[] = [];
-      const whole = { grain, firstSector: 0, endSector: sectorsPerGrain, extents };
-      const fromStart = chunks.map(({ bytes }) => ({ bytes, fromBytes: 0 }));
-      const fits = assemble({ ...whole, chunks: fromStart }, cipher, parts);
-      if (!fits) return { ok: false, fault: "malformed" };
-      return { ok: true, bytes: Buffer.concat(parts, grainBytes) };
-    } finally {
-      for (const chunk of chunks) chunk.release();
+    const bytes = Buffer.alloc(grainBytes);
+    for (let first = 0; first < extents.length; first += batchExtentsMax) {
+      const batch = extents.slice(first, first + batchExtentsMax);
+      const found = await Promise.all(batch.map((extent) => this.#borrow(extent, mayBeReleased)));
+      const borrowed = found.filter((chunk) => chunk.ok);
+      try {
+        const missing = found.find((chunk) => !chunk.ok);
+        if (missing !== undefined) return missing;
+        const parts: Buffer[] = [];
+        const { firstSector } = batch[0]!;
+        const chunks = borrowed.map((chunk) => ({ bytes: chunk.bytes, fromBytes: 0 }));
+        const rest = { grain, firstSector, endSector: sectorsPerGrain, extents: batch, chunks };
+        if (!assemble(rest, cipher, parts)) return { ok: false, fault: "malformed" };
+        let at = firstSector * sectorBytes;
+        for (const part of parts) at += part.copy(bytes, at);
+      } finally {
+        for (const chunk of borrowed) chunk.release();
+      }
     }
+    return { ok: true, bytes };
   }
 
   #borrow(extent: Extent, mayBeReleased: boolean): Promise<BorrowedChunk | MissingChunk> {
