@@ -192,6 +192,7 @@ export class Store {
     this.kv = kv;
     this.damage = opened.damage;
     this.damagedAtOpen = opened.damagedKeys;
+    counters.corruptChunks = opened.damagedKeys.length;
     counters.damagedRanges = opened.damage.length;
     this.#copies = copies;
     this.#files = files;

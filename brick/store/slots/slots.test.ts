@@ -208,7 +208,8 @@ test("a damaged slot is found by a replay or the scrub, is not moved, and is hea
   await scene.put([5, 6]);
   const image = scene.image();
   for (const disk of [image, scene.platform]) placeOf(disk, 1).bytes[9]! ^= 1;
-  assert.deepEqual((await Scene.open(image)).store.damagedAtOpen, [keyOf(1)]);
+  const { damagedAtOpen, counters } = (await Scene.open(image)).store;
+  assert.deepEqual([damagedAtOpen, counters.corruptChunks], [[keyOf(1)], 1]);
   await scene.free(2, 3, 4);
   assert.deepEqual((await scene.store.upkeep.scrubStep(2 ** 30)).damagedKeys, [keyOf(1)]);
   await scene.evacuate();
