@@ -42,7 +42,7 @@ export interface ConnectionEvents {
 export type CloseReason =
   | { code: "closed"; detail: string }
   | { code: "deadline" }
-  | { code: "refused"; reason: RefusalReason }
+  | { code: "refused"; reason: RefusalReason; tlsError?: string }
   | { code: "fault"; fault: ConnectionFault };
 
 type ConnectionFault =
@@ -190,7 +190,7 @@ export class Connection {
       } else if (this.authenticated) {
         this.close({ code: "fault", fault: { code: "tls_record" } });
       } else {
-        this.close({ code: "refused", reason: "proof" });
+        this.close({ code: "refused", reason: "proof", tlsError: error.code });
       }
     });
     socket.on("close", () => {

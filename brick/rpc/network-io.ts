@@ -545,7 +545,8 @@ function describe(why: CloseReason): string {
     case "deadline":
       return "no handshake in time";
     case "refused":
-      return refusalTexts[why.reason];
+      if (why.tlsError === undefined) return refusalTexts[why.reason];
+      return `${refusalTexts[why.reason]}, or OpenSSL's settings forbid the cipher (${why.tlsError})`;
     case "fault":
       return why.fault.code === "tls_record"
         ? "bytes were changed on their way"

@@ -253,7 +253,7 @@ export class ServedMirror {
     if (nowMs - this.holdOffEndMs > holdOffMsMax) this.#timeouts = 0;
     this.holdOffEndMs = nowMs + backoffMs(this.#timeouts++, 2 * settings.timeoutMs, holdOffMsMax);
     this.hasFallenBehind = true;
-    this.fault ||= "the secondary has kept hosts waiting for the whole timeout";
+    this.fault ||= `hosts have waited for the whole timeout: ${this.gate.obstacle()}`;
     this.#isUnprotecting = true;
     this.trace("mirror.timeout", { timeoutMs: settings.timeoutMs });
     await this.deps.submit({ type: "unprotectMirror", ...this.idAndEpoch, revision });
