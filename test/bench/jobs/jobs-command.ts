@@ -7,12 +7,13 @@ import {
   parseOption,
   parseOptional,
   sizeSchema,
+  switchSchema,
   UsageError,
   wholeNumberSchema,
 } from "../../../tools/endisk/command-line/options.ts";
 import type { BenchResult } from "../results/measured.ts";
 import { drawPlots } from "../results/plot.ts";
-import { type JobSet, jobSets, jobsOf } from "./jobs.ts";
+import { type Job, type JobSet, jobSets, jobsOf } from "./jobs.ts";
 import { pairedProgram } from "./paired-run-io.ts";
 import { copiesOf, type JobsPlan, resultTables, runJobs } from "./run-jobs.ts";
 
@@ -109,8 +110,9 @@ function planOf(given: Given): JobsPlan {
         `${bricks} bricks of ${given.capacity}`,
     );
   }
-  const jobs = jobsOf(set, new RegExp(given.only!));
-  const encrypted = given.encrypted === undefined ? [] : jobsOf(set, new RegExp(given.encrypted));
+  const jobs = chosenJobs(set, "--only", given.only!);
+  const encrypted =
+    given.encrypted === undefined ? [] : chosenJobs(set, "--encrypted", given.encrypted);
   const memory = given.memory ?? (given.ceph === true ? memoryBesideCeph : undefined);
   return {
     bricks,
@@ -130,14 +132,29 @@ function planOf(given: Given): JobsPlan {
     beside: given.beside === undefined ? null : pairedProgram(given.beside, "--beside"),
     stages: given.stages === true,
     memory: parseOptional("--memory", memory, sizeSchema),
-    peerEncryption: parseOptional("--peer-encryption", given.peerEncryption, z.enum(["on", "off"])),
+    peerEncryption: parseOptional("--peer-encryption", given.peerEncryption, switchSchema.in),
     before: given.compare === undefined ? null : readResult(given.compare).measured,
     profile: given.profile === undefined ? null : resolve(given.profile),
   };
 }
 
+function chosenJobs(set: JobSet, option: string, pattern: string): Job[] {
+  const only = orUsageError(option, () => new RegExp(pattern));
+  const names = jobSets[set].map(({ name, depth }) => `${name}, ${depth}`);
+  if (names.some((name) => only.test(name))) return jobsOf(set, only);
+  throw new UsageError(`${option} "${pattern}" matches none of these jobs:\n${names.join("\n")}`);
+}
+
 function readResult(file: string): BenchResult {
-  return JSON.parse(readFileSync(file, "utf8")) as BenchResult;
+  return orUsageError(file, () => JSON.parse(readFileSync(file, "utf8")) as BenchResult);
+}
+
+function orUsageError<T>(what: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new UsageError(`${what}: ${(error as Error).message}`);
+  }
 }
 
 function draw(folder: string, result: BenchResult): void {
