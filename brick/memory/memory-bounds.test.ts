@@ -12,7 +12,7 @@ import { locationSlotBytes, memoryParts } from "./memory-budget.ts";
 
 /** The memory limits under test. Each test fills a cache as a terabyte of data would. */
 
-const parts = memoryParts(256 * MiB);
+const parts = memoryParts(320 * MiB);
 
 function keyOf(number: number): Buffer {
   const key = Buffer.alloc(32);

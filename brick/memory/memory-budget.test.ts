@@ -30,14 +30,13 @@ function fullBytes(parts: MemoryParts): number {
 }
 
 test("with any budget, full caches leave memory for requests in flight", () => {
-  for (const bytes of [memoryBytesMin, 300 * MiB, 320 * MiB, 512 * MiB, 1 * GiB, 8 * GiB]) {
+  for (const bytes of [memoryBytesMin, 400 * MiB, 512 * MiB, 1 * GiB, 8 * GiB]) {
     const parts = memoryParts(bytes);
     assert.ok(memoryBaseBytes + fullBytes(parts) <= bytes, `${bytes / MiB} MiB`);
     // The remaining fifth is for messages, garbage and the allocator.
     assert.ok(fullBytes(parts) <= 0.8 * (bytes - memoryBaseBytes), `${bytes / MiB} MiB`);
     for (const [name, value] of Object.entries(parts)) {
-      const least = name === "kvThreads" ? 0 : 1;
-      assert.ok(value >= least && Number.isInteger(value), `${name} of ${bytes / MiB} MiB`);
+      assert.ok(value >= 1 && Number.isInteger(value), `${name} of ${bytes / MiB} MiB`);
     }
     assert.equal(Math.log2(parts.locationCacheSlots) % 1, 0);
     // The cache must fit two fully fragmented grains (128 extents each): one held, one being read.
@@ -47,7 +46,7 @@ test("with any budget, full caches leave memory for requests in flight", () => {
 
 test("a larger memory budget never shrinks any cache or queue", () => {
   let last = memoryParts(memoryBytesMin);
-  for (let mib = 264; mib <= 4096; mib += 8) {
+  for (let mib = 328; mib <= 4096; mib += 8) {
     const parts = memoryParts(mib * MiB);
     for (const name of Object.keys(parts) as (keyof MemoryParts)[]) {
       assert.ok(parts[name] >= last[name], `${name} at ${mib} MiB`);

@@ -11,10 +11,11 @@ import { GiB, KiB, MiB } from "../sizes.ts";
  * and the data of commands in flight. An idle brick takes about 130 MiB.
  */
 export const memoryBaseBytes = 208 * MiB;
-export const memoryBytesMin = 256 * MiB;
+/** With less, a gateway that has several busy volumes exceeds its budget. */
+export const memoryBytesMin = 320 * MiB;
 export const memoryBytesMax = 1024 * GiB;
 /** The budget without `--memory` for a small brick on a machine below 30 GiB. */
-export const memoryBytesDefault = 320 * MiB;
+export const memoryBytesDefault = memoryBytesMin;
 const memoryBytesDefaultMax = 4 * GiB;
 /** Budgets that END chooses or recommends are multiples of this. */
 const memoryStepBytes = 64 * MiB;
@@ -49,7 +50,7 @@ export interface MemoryParts {
   /** RocksDB: cached blocks of its tables, and recent writes that are not in tables yet. */
   readonly kvCacheBytes: number;
   readonly kvMemtableBytes: number;
-  /** Threads for RocksDB's large batches and long reads. With 0, these block the brick. */
+  /** Threads for RocksDB's large batches and long reads. With 0, these block the caller. */
   readonly kvThreads: 0 | 1;
   /** The caches of chunks that gateways read here, and of the outboards of its own chunks. */
   readonly chunkCacheBytes: number;
@@ -76,16 +77,13 @@ export interface MemoryParts {
   readonly connectionBytes: number;
 }
 
-/** The smallest budget that gets a RocksDB background thread, which itself takes about 10 MiB. */
-const kvThreadMemoryBytesMin = 320 * MiB;
-
 /** Each cache's share of the budget above `memoryBaseBytes`. The rest is for I/O and heap slack. */
 const shares = {
   kvCache: 1 / 16,
   kvMemtable: 1 / 16,
   chunkCache: 7 / 64,
   outboardCache: 1 / 32,
-  // In the smallest budget this is 1.5 MiB: enough for three streams to read 2 x 256 KiB ahead.
+  // In the smallest budget this is 3.5 MiB: enough for seven streams to read 2 x 256 KiB ahead.
   readAhead: 1 / 32,
   mapCache: 1 / 16,
   mapTable: 1 / 16,
@@ -107,11 +105,6 @@ const logQueueBytesMax = 256 * MiB;
 const markBytesMax = 256 * MiB;
 const grainsMax = 2 ** 20;
 const locationsMax = 2 ** 20;
-/**
- * The lowest limit on chunk index changes per checkpoint. Writing this many takes 20 to 100 ms,
- * which stalls a brick that has no background thread.
- */
-const changedChunksMin = 8192;
 /** The most chunk index changes per checkpoint: a little below where their table would double. */
 const changedChunksMax = 30_000;
 const changedRecordBytesMin = 8 * MiB;
@@ -125,18 +118,17 @@ export function memoryParts(memoryBytes: number): MemoryParts {
   // Size the map cache for an average of two extents per grain.
   const grains = Math.min(grainsMax, Math.floor(mapBytes / (grainBytes + 2 * cellBytes)));
   const locations = (restBytes * shares.locationCache) / locationSlotBytes;
-  const kvThreads = memoryBytes < kvThreadMemoryBytesMin ? 0 : 1;
   return {
     kvCacheBytes: share(shares.kvCache),
     kvMemtableBytes: share(shares.kvMemtable, kvMemtableBytesMax),
-    kvThreads,
+    kvThreads: 1,
     chunkCacheBytes: share(shares.chunkCache),
     outboardCacheBytes: share(shares.outboardCache),
     readAheadBytes: share(shares.readAhead),
     mapCacheGrainsMax: grains,
     mapCacheCellsMax: Math.max(cellsMin, 2 * grains),
     mapTableBytes: share(shares.mapTable),
-    changedChunksMax: kvThreads === 0 ? changedChunksMin : changedChunksMax,
+    changedChunksMax,
     changedRecordBytes: Math.max(changedRecordBytesMin, share(shares.mapTable)),
     locationCacheSlots: powerOfTwo(Math.min(locations, locationsMax)),
     markBytes: share(shares.marks, markBytesMax),

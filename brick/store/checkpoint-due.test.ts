@@ -15,9 +15,3 @@ test("a checkpoint is due when pending changes exceed their memory or the log gr
   assert.equal(isCheckpointDue({ ...calm, participantBytes: 9 * MiB }, memory), true);
   assert.equal(isCheckpointDue({ ...calm, logBytes: 257 * MiB }, memory), true);
 });
-
-test("a brick without a background thread makes smaller checkpoints", () => {
-  const memory = memoryParts(256 * MiB);
-  assert.equal(isCheckpointDue({ ...calm, indexEntries: 9000 }, memory), true);
-  assert.equal(isCheckpointDue({ ...calm, indexEntries: 8000 }, memory), false);
-});

@@ -13,7 +13,7 @@ export const problemTable = {
   brick_joining: ["info", "A brick has joined, but has not contacted the cluster yet."],
   brick_silent: ["warning", "A brick is up, but does not answer the brick that you asked."],
   brick_starved: ["warning", "A brick gets too little CPU time."],
-  memory_small: ["warning", "A brick's memory budget is too small for what it stores."],
+  memory_small: ["warning", "A brick's memory budget is too small for what it stores or serves."],
   brick_behind: ["warning", "A brick's copy of the cluster state lags, so it has no lease."],
   commands_stalled: ["warning", "Commands to a volume have waited for more than 5 s."],
   link_broken: ["warning", "Two running bricks cannot reach each other; a third one relays."],

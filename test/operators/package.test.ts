@@ -68,14 +68,14 @@ test("a brick starts the timer for its disks, reports what that finds, and can l
 test("a brick takes its options from endisk.conf, and refuses a wrong line", async () => {
   const configure = (text: string) => a.sh("cat >/etc/endisk/endisk.conf", { input: text });
   for (const [line, why] of [
-    ["memroy = 300MiB", "endisk.conf, line 1: .memroy. is none of"],
+    ["memroy = 360MiB", "endisk.conf, line 1: .memroy. is none of"],
     ["memory = plenty", "plenty.*see /etc/endisk/endisk.conf"],
   ] as const) {
     await configure(line);
     assert.notEqual((await a.run("systemctl", ["restart", unit])).exit, 0);
     await until(`journalctl -p err -t endisk | grep -q '${why}'`);
   }
-  await configure("memory = 300MiB\n[/srv/disk1]\nmemory = 400MiB\n");
+  await configure("memory = 360MiB\n[/srv/disk1]\nmemory = 400MiB\n");
   await a.sh(`systemctl start ${unit}`);
   await untilServing();
   assert.equal(JSON.parse(await a.sh("endisk brick show 1 --json")).memoryBytesMax, 400 * MiB);

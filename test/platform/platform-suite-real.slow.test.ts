@@ -8,7 +8,6 @@ import path from "node:path";
 import { describe, test } from "node:test";
 import {
   memoryBytesDefault,
-  memoryParts,
   memoryPartsDefault,
   memoryRuntime,
 } from "../../brick/memory/memory-budget.ts";
@@ -24,7 +23,7 @@ import { examineDisk, examineNetwork, messageOf } from "./platform-suite.ts";
 
 for (const [name, memory] of [
   ["real", memoryPartsDefault],
-  ["real, with little memory", memoryParts(256 * MiB)],
+  ["real, without a thread for the index", { ...memoryPartsDefault, kvThreads: 0 }],
 ] as const) {
   examineDisk(name, async () => {
     const folder = await mkdtemp(path.join(tmpdir(), "endisk-platform-"));

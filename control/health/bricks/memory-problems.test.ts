@@ -25,3 +25,10 @@ test("small chunks need more memory than large ones", () => {
 test("a brick without a budget is not reported", () => {
   assert.deepEqual(problemsWith(0, 4 * KiB), []);
 });
+
+test("a brick that takes much more than its budget is reported", () => {
+  const taking = (residentBytes: number) =>
+    problemsOf(withStats(healthyInput(), 2, { memoryBytes: 320 * MiB, residentBytes }));
+  assert.deepEqual(taking(340 * MiB), []);
+  assert.equal(taking(400 * MiB)[0]?.what, "brick 2 takes more than its memory budget of 320MiB");
+});

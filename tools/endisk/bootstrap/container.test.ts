@@ -10,9 +10,9 @@ test("a brick takes half of its container's memory limit, and never more than th
     return budgetInContainer(320 * MiB, isGiven) / MiB;
   };
   assert.equal(budgetMiB(1024, false), 512);
-  assert.equal(budgetMiB(300, false), 256);
+  assert.equal(budgetMiB(400, false), 320);
   assert.equal(budgetMiB(1024, true), 320);
   for (const unlimited of [0, 2 ** 43]) assert.equal(budgetMiB(unlimited, false), 320);
   assert.throws(() => budgetMiB(300, true), /--memory is 320.*limit is 300/);
-  assert.throws(() => budgetMiB(200, false), /a brick needs 256.*limit is 200/);
+  assert.throws(() => budgetMiB(200, false), /a brick needs 320.*limit is 200/);
 });

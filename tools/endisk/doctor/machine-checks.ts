@@ -1,4 +1,4 @@
-import { memoryBytesDefault, memoryBytesMin } from "../../../brick/memory/memory-budget.ts";
+import { memoryBytesMin } from "../../../brick/memory/memory-budget.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { diskFloorBytesDefault } from "../../../brick/store/store-options.ts";
 import { counted } from "../../../control/state/counted-text.ts";
@@ -66,9 +66,9 @@ function judgeMemory({ memoryBytes, folders }: MachineFacts): Finding {
   const count = Math.max(1, folders.length);
   const text = `${sizeText(memoryBytes)} for ${counted(count, "brick")}`;
   // The kernel, the page cache and a backup's process need as much again.
-  if (memoryBytes >= (count + 1) * memoryBytesDefault) return ok("memory", text);
+  if (memoryBytes >= (count + 1) * memoryBytesMin) return ok("memory", text);
   const finding = memoryBytes < count * memoryBytesMin ? error : warning;
-  const needs = `a brick takes ${sizeText(memoryBytesDefault)}, and at least ${sizeText(memoryBytesMin)}`;
+  const needs = `a brick takes at least ${sizeText(memoryBytesMin)}`;
   return finding("memory", `only ${text}: ${needs}`, "free -m  # add memory, or run fewer bricks");
 }
 
