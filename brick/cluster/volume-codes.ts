@@ -117,10 +117,13 @@ export function isOpenForCoding(state: ClusterState, number: BrickNumber): boole
 }
 
 /** Whether enough bricks, in enough failure domains, can take cold data in this code now. */
-export function canCodeNow(state: ClusterState, code: Code): boolean {
-  return !fragmentBricks(state, code, anyKey, [], (brick) =>
-    isOpenForCoding(state, brick),
-  ).includes(0);
+export function canCodeNow(
+  state: ClusterState,
+  code: Code,
+  mayTake = (_brick: BrickNumber) => true,
+): boolean {
+  const isOpen = (brick: BrickNumber) => isOpenForCoding(state, brick) && mayTake(brick);
+  return !fragmentBricks(state, code, anyKey, [], isOpen).includes(0);
 }
 
 /** Returns why the cluster's bricks and failure domains cannot carry the code, or null. */

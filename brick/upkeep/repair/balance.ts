@@ -26,6 +26,8 @@ interface BalanceDeps {
   wantedOf(entry: TableEntry): RecordRedundancy | null;
   /** Whether all of this primary's shards are fully replicated. Rebalancing waits for that. */
   isInOrder(): boolean;
+  /** Whether repair has copies that it can make now. */
+  isRepairing(): boolean;
   moved(bytes: number): void;
 }
 
@@ -54,12 +56,13 @@ export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced
   };
 }
 
-function mayMove({ state, share, isInOrder }: BalanceDeps): boolean {
+function mayMove({ state, share, isInOrder, isRepairing }: BalanceDeps): boolean {
   const mode = state().rebalance;
   // If a brick is full, do not wait for idle time: hosts need the space that the moves free.
   const isAwaited = Object.values(state().bricks).some(({ full }) => full);
   const isWanted = mode === "on" || isAwaited || share.quietMs() >= quietAfterMs;
-  return mode !== "off" && isWanted && isInOrder();
+  // Repair, too, may be waiting for that space.
+  return mode !== "off" && isWanted && (isInOrder() || (isAwaited && !isRepairing()));
 }
 
 function movesIn(deps: BalanceDeps, entries: readonly TableEntry[]): Move[] {

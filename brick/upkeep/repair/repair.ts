@@ -148,6 +148,7 @@ export class Repair {
       mover: this.mover,
       wantedOf: (entry) => this.#wantedOf(entry),
       isInOrder: () => this.pendingShards().length === 0,
+      isRepairing: () => this.isCopying,
       moved: (bytes) => {
         this.counters.rebalanceBytes += bytes;
         this.#filling.add(deps.platform.clock.nowMs(), bytes);

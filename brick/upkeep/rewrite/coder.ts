@@ -3,8 +3,7 @@ import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isPinOpen } from "../../cluster/placement/pins.ts";
 import { redundancyOf, writingCount } from "../../cluster/placement/redundancy.ts";
-import { growSlackMin, slackOf } from "../../cluster/placement/slack.ts";
-import { canCodeNow, changesForm, costOf } from "../../cluster/volume-codes.ts";
+import { canCodeNow, changesForm } from "../../cluster/volume-codes.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -18,7 +17,12 @@ import { addCounts, type CodeCounts } from "./code-counts.ts";
 import { codeGoal, outdatesScans } from "./code-goal.ts";
 import { planCoding } from "./code-plan.ts";
 import { CodeWalk } from "./code-walk.ts";
-import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
+import {
+  bricksWithSpaceFor,
+  GrainRewriter,
+  type RewriterDeps,
+  type RewriteTask,
+} from "./grain-rewriter.ts";
 import { type RewriteOptions, rewriteOptionsDefault } from "./rewrite-options.ts";
 import { rewriteChunksMax, sourcesReadFor } from "./rewrite-plan.ts";
 import { type GrainInShard, readRecords } from "./rewrite-records.ts";
@@ -239,10 +243,9 @@ function weightOf({ chunks }: RewriteTask): number {
 
 /** Whether enough bricks are up and have space for the wanted form, with its whole redundancy. */
 function canStore(state: ClusterState, task: RewriteTask): boolean {
-  const isGrowing = task.chunks.some(({ parts }) =>
-    parts.some(({ source }) => source.holders.length / (source.dataFragments ?? 1) < costOf(task)),
-  );
-  if (isGrowing && slackOf(state) < growSlackMin) return false;
-  if (task.dataFragments !== undefined) return canCodeNow(state, task);
-  return task.copies <= writingCount(state) && task.pins.every((pin) => isPinOpen(state, pin));
+  const mayTake = bricksWithSpaceFor(state, task);
+  if (task.dataFragments !== undefined) return canCodeNow(state, task, mayTake);
+  const withSpace = Object.values(state.bricks).filter(({ number }) => mayTake(number));
+  const arePinsOpen = task.pins.every((pin) => isPinOpen(state, pin) && mayTake(pin));
+  return task.copies <= Math.min(writingCount(state), withSpace.length) && arePinsOpen;
 }

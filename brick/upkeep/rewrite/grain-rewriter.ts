@@ -3,9 +3,9 @@ import { chunkReleaseMessage, encodeChunkRelease } from "../../chunk/mark-messag
 import { newOwner, noOwner, type Owner } from "../../chunk/owner.ts";
 import { isPastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches, type ColdForm } from "../../cluster/branches.ts";
-import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { spreadOverDomains } from "../../cluster/placement/failure-domain.ts";
-import { replacingOrder } from "../../cluster/placement/placement.ts";
+import { replacingOrder, takesNew, writePlacement } from "../../cluster/placement/placement.ts";
 import {
   copiesPossible,
   type Redundancy,
@@ -13,6 +13,8 @@ import {
   stays,
   strictestOf,
 } from "../../cluster/placement/redundancy.ts";
+import { mayGrowOn } from "../../cluster/placement/slack.ts";
+import { costOf } from "../../cluster/volume-codes.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { droppedKeysMax } from "../../map/messages/entry-tail.ts";
 import { encodeMapForget, mapForgetMessage } from "../../map/messages/forget-messages.ts";
@@ -83,6 +85,15 @@ export interface RewriterDeps {
 export interface RewriteTask extends Redundancy, ColdForm {
   readonly at: GrainInShard;
   readonly chunks: readonly NewChunk[];
+}
+
+/** A task whose new form takes more space leaves the last part of each brick to hosts. */
+export function bricksWithSpaceFor(state: ClusterState, task: RewriteTask) {
+  const isGrowing = task.chunks.some(({ parts }) =>
+    parts.some(({ source }) => source.holders.length / (source.dataFragments ?? 1) < costOf(task)),
+  );
+  return (brick: BrickNumber) =>
+    !isGrowing || (takesNew(brickOf(state, brick)!) && mayGrowOn(state, brick));
 }
 
 /** A task with the bytes of its new chunks. */
@@ -267,6 +278,11 @@ export class GrainRewriter {
       ),
     ];
     const orderFor = (source: Source) => batchOrder ?? replacingOrder(state, copies, source, pins);
+    const mayTake = bricksWithSpaceFor(state, task);
+    const roomyOrder = (key: Buffer, first: readonly BrickNumber[]) => {
+      const roomy = writePlacement(state, copies).orderNear(key).filter(mayTake);
+      return [...new Set([...first, ...roomy])];
+    };
     const handles = chunks.flatMap((chunk, at) => {
       const { content, ...form } = storedFormOf(task, chunk, contents[at]!);
       const key = newChunkKey(content, form.dataFragments ? null : this.#deps.outboards);
@@ -275,7 +291,8 @@ export class GrainRewriter {
       const { source } = chunk.parts[0]!;
       // A chunk that did not shrink stays in place.
       const kept = key.equals(source.key) && !source.dataFragments ? source.holders : [];
-      const preferred = purpose === "upkeep" ? orderFor(source) : [...new Set([...pins, ...kept])];
+      const preferred =
+        purpose === "upkeep" ? orderFor(source) : roomyOrder(key, [...pins, ...kept]);
       const bytes = { data: [content], lengthBytes: content.length, memory };
       const noteHolders = (holders: readonly BrickNumber[] | null) => {
         if (holders !== null) stored[at] = { ...chunk, key, owner, holders, ...form };
@@ -285,7 +302,7 @@ export class GrainRewriter {
       };
       if (form.dataFragments !== undefined) {
         void this.#fragments
-          .store(state, task, { key, origin, content }, source.holders)
+          .store(state, task, { key, origin, content }, source.holders, mayTake)
           .then(noteHolders);
         return [];
       }

@@ -9,7 +9,8 @@ import {
   encodeChunkPuts,
   putsMax,
 } from "../../chunk/puts-messages.ts";
-import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
+import { takesNew } from "../../cluster/placement/placement.ts";
 import { type Code, fragmentBricks } from "../../cluster/volume-codes.ts";
 import { LentMemory } from "../../memory/lent-memory.ts";
 import type { Clock } from "../../platform/platform.ts";
@@ -47,8 +48,10 @@ export class FragmentWriter {
     code: Code,
     { key, origin, content }: { key: Buffer; origin: ChunkOrigin; content: Buffer },
     near: readonly BrickNumber[],
+    mayTake: (brick: BrickNumber) => boolean,
   ): Promise<BrickNumber[] | null> {
-    const holders = fragmentBricks(state, code, key, [], undefined, near);
+    const canTake = (brick: BrickNumber) => takesNew(brickOf(state, brick)!) && mayTake(brick);
+    const holders = fragmentBricks(state, code, key, [], canTake, near);
     if (holders.includes(0)) return null;
     const dataFragments = code.dataFragments!;
     const owner = grainTagOf(origin);

@@ -5,7 +5,10 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { isBelowShare, strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
+import { takesNew } from "../../../brick/cluster/placement/placement.ts";
 import { stays } from "../../../brick/cluster/placement/redundancy.ts";
+import { mayGrowOn } from "../../../brick/cluster/placement/slack.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
 import { awayBricks, balanceGoal } from "../../../brick/upkeep/repair/balance-plan.ts";
 
 /**
@@ -18,6 +21,19 @@ import { awayBricks, balanceGoal } from "../../../brick/upkeep/repair/balance-pl
 /** Marks a brick that enters service as a rebalancing target if it is emptier than the others. */
 export function withGrowth(state: ClusterState, brick: BrickRecord): BrickRecord {
   return { ...brick, rebalancing: !brick.spare && isBelowShare(state, brick) };
+}
+
+/** If a pinned copy that ends has left its brick nearly full, emptier bricks take data from it. */
+export function withReliefFor(
+  state: ClusterState,
+  unpinned: BrickNumber | undefined,
+): ClusterState {
+  if (unpinned === undefined || mayGrowOn(state, unpinned)) return state;
+  const bricks = { ...state.bricks };
+  for (const brick of Object.values(bricks)) {
+    if (takesNew(brick) && !brick.rebalancing) bricks[brick.number] = withGrowth(state, brick);
+  }
+  return { ...state, bricks };
 }
 
 /** The `strandedBricks` that are to be rebalanced, once the others are certain to be full. */

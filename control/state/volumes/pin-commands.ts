@@ -8,6 +8,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { pinsOfShard } from "../../../brick/cluster/placement/pins.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import { withReliefFor } from "../bricks/growth.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { brickNumber, type CommandIn, plainCommand } from "../command-row.ts";
 import { bricksText } from "../counted-text.ts";
@@ -30,14 +31,15 @@ type CommandOf<Type> = CommandIn<typeof pinCommands, Type>;
 function pinVolume(state: ClusterState, { name, brick: number }: CommandOf<"pinVolume">): Applied {
   const volume = volumeCalled(state, name);
   if (volume === undefined) return unknownVolume(state, number === null ? "unpin" : "pin", name);
+  const relieved = withReliefFor(state, volume.pin);
   if (number === null) {
-    if (volume.pin !== undefined) return done(withNewPlacement(state, withoutPin(volume)));
+    if (volume.pin !== undefined) return done(withNewPlacement(relieved, withoutPin(volume)));
     return refuse(state, "no_change", `volume ${name} has no pinned copy`);
   }
   if (volume.pin === number) {
     return refuse(state, "no_change", `volume ${name} is already pinned to brick ${number}`);
   }
-  const after = withShardsFixed(state, volume, number);
+  const after = withShardsFixed(relieved, volume, number);
   const fixed = after.volumes[volume.name]!;
   const wrong = wrongPin(after, fixed, number);
   if (wrong === null) return done(withNewPlacement(after, { ...fixed, pin: number }));

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { growSlackMin, slackOf } from "../../../brick/cluster/placement/slack.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { readExtents } from "../engine/code-watch.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import { volumeName as name, SimCluster } from "../sim-cluster.ts";
 import { isReady, isWorkOver, writeUntil } from "../testing/busy-host.ts";
@@ -119,4 +120,49 @@ test("the way back from a code leaves hosts their space, and can be given up", a
   await cluster.api(set, { name, code: "2+1", now: true });
   await writeUntil(cluster, other, () => isWorkOver(cluster));
   await cluster.disk.verify();
+});
+
+test("a form that takes more space goes around a nearly full brick", async () => {
+  const cluster = await startForCodes();
+  await protect(cluster, { dataFragments: 4 });
+  const { gc, store } = cluster.node(5);
+  const report = { ...gc.pressure(), storedBytes: store.space().capacityBytes, short: true };
+  gc.pressure = () => report;
+  await cluster.until(() => slackOf(cluster.state) < growSlackMin);
+  for (const [dataFragments, form] of [
+    [2, "2 of 3"],
+    [1, "1 of 2"],
+  ] as const) {
+    await protect(cluster, { dataFragments });
+    assert.deepEqual(formsOf(cluster), [form]);
+    assert.ok([...readExtents(cluster)].every(({ extent }) => !extent.holders.includes(5)));
+  }
+  await cluster.disk.verify();
+});
+
+test("a brick that a pinned copy has filled gives data away when the pin ends", async () => {
+  const { cluster, other } = await startFilled(3);
+  await cluster.submit({ type: "pinVolume", name, brick: 3 });
+  await writeUntil(cluster, other, () => waitsFor(cluster, /left to hosts/));
+  await cluster.submit({ type: "pinVolume", name, brick: null });
+  await cluster.until(() => cluster.sum(({ repair }) => repair.counters.rebalanceBytes) > 0);
+  await cluster.poll(() => isWorkOver(cluster));
+  await cluster.until(() => slackOf(cluster.state) >= growSlackMin);
+  await cluster.disk.verify();
+});
+
+test("rebalancing makes the space that a drain waits for", async () => {
+  const cluster = await SimCluster.start({ bricks: 2, capacityBytes: 32 * MiB, shardCount: 2 });
+  await cluster.disk.fill(Math.floor(cluster.node(1).store.space().freeBytes / grainBytes) - 32);
+  await cluster.submit({ type: "setRebalance", mode: "off" });
+  await cluster.join();
+  await cluster.join();
+  // Most of these data get both copies on the new bricks.
+  const other = await cluster.volume("other");
+  await other.fill(128);
+  await cluster.submit({ type: "drainBrick", number: 3, drain: true });
+  await cluster.poll(() => waitsFor(cluster, /or space for it/));
+  await cluster.submit({ type: "setRebalance", mode: "on" });
+  await cluster.poll(() => !cluster.state.bricks[3]!.moving, 180_000);
+  await other.verify();
 });
