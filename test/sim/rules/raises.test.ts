@@ -92,7 +92,12 @@ test("a pinned copy that does not fit leaves hosts their space", async () => {
   await writeUntil(cluster, other, () => cluster.world.clock.nowMs > endMs);
   assert.ok(askedMs < endMs - 4000, "primaries keep asking the brick for copies");
   await cluster.api("POST /v1/volumes/{name}/pin", { name });
-  await writeUntil(cluster, other, () => isWorkOver(cluster));
+  // Only the rebalancing that relieves the brick is left. By default, it waits for idle hosts.
+  await writeUntil(cluster, other, async () => {
+    const { jobs } = await statusAt(cluster);
+    return isReady(cluster) && jobs.every((job) => /hosts must be idle/.test(job.waitsFor ?? ""));
+  });
+  await cluster.poll(() => isWorkOver(cluster));
 });
 
 test("a pinned brick keeps space for hosts although its reports lag", async () => {
