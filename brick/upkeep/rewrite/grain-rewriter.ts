@@ -289,11 +289,6 @@ export class GrainRewriter {
       const owner = form.dataFragments ? noOwner : owners[at]!;
       const origin = { branch, grain, firstSector: 0, sequence: 0 };
       const { source } = chunk.parts[0]!;
-      // A chunk that did not shrink stays in place.
-      const kept = key.equals(source.key) && !source.dataFragments ? source.holders : [];
-      const preferred =
-        purpose === "upkeep" ? orderFor(source) : roomyOrder(key, [...pins, ...kept]);
-      const bytes = { data: [content], lengthBytes: content.length, memory };
       const noteHolders = (holders: readonly BrickNumber[] | null) => {
         if (holders !== null) stored[at] = { ...chunk, key, owner, holders, ...form };
         if (holders === null || pins.some((pin) => !holders.includes(pin))) resolve(false);
@@ -306,6 +301,11 @@ export class GrainRewriter {
           .then(noteHolders);
         return [];
       }
+      // A chunk that did not shrink stays in place.
+      const kept = key.equals(source.key) && !source.dataFragments ? source.holders : [];
+      const preferred =
+        purpose === "upkeep" ? orderFor(source) : roomyOrder(key, [...pins, ...kept]);
+      const bytes = { data: [content], lengthBytes: content.length, memory };
       const done = (outcome: StoreOutcome) => noteHolders(outcome.ok ? outcome.holders : null);
       return this.#writer.store(
         { key, owner, origin, ...bytes, purpose, preferred },
