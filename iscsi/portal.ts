@@ -30,6 +30,8 @@ export interface PortalOptions {
   /** Which initiators may use which volumes, and how they must authenticate. */
   authority: Authority;
   connectionLimits?: ConnectionLimits;
+  /** Memory for the running commands of all sessions. By default only each session is limited. */
+  commandDataBytes?: number;
   log: Log;
   trace?: Trace;
   metrics?: TargetMetrics;
@@ -78,6 +80,7 @@ export async function startPortal(options: PortalOptions): Promise<Portal> {
     authority: options.authority,
     ...(options.connectionLimits !== undefined && { connectionLimits: options.connectionLimits }),
     ...(options.onNameShared !== undefined && { onNameShared: options.onNameShared }),
+    commandDataBytes: options.commandDataBytes,
     tag: options.tag,
     announce: options.announce,
     clock,

@@ -21,8 +21,6 @@ const aheadSegmentsUrgent = 1;
 const aheadSegmentsAtOnce = 2;
 /** A gap of this length between writes counts as a pause, in which preallocation may run. */
 const quietMs = 20;
-/** After this long without a write the log is idle. */
-const idleMs = 5000;
 /** How often a full disk is checked again. */
 const retryMs = 1000;
 /** Hysteresis: a full disk must regain this share more than the minimum free space to recover. */
@@ -36,8 +34,6 @@ export interface PreparationEvents {
   changed(): void;
   /** The disk is no longer full. */
   diskHasSpace(): void;
-  /** Whether what is logged now should stay in the page cache. */
-  shouldCache(): boolean;
 }
 
 /**
@@ -55,9 +51,6 @@ export class SegmentPreparation {
   /** The value of `#writtenThisBootBytes` when the timer that detects a write pause was started. */
   #writtenAtQuietTimerBytes = 0;
   #hasQuietTimer = false;
-  /** `#writtenThisBootBytes` when the log was last found idle. */
-  #writtenAtIdleBytes = -1;
-  #hasIdleTimer = false;
   #isPreparing = false;
   /** Resolves when the latest preparation has finished. */
   #preparing: Promise<void> = Promise.resolve();
@@ -122,7 +115,6 @@ export class SegmentPreparation {
       this.#takePrepared();
       return;
     }
-    this.#watchForIdle();
     this.#zeroFill.startIfNeeded();
     if (this.#segmentToPrepare() === null || this.#isWaitingForQuiet()) return;
     // Use a flag of its own, because `#prepareAll` may finish before `#preparing` is assigned.
@@ -166,21 +158,6 @@ export class SegmentPreparation {
       this.prepare();
     });
     return true;
-  }
-
-  /** Once the log is idle, decides again whether its segment uses the page cache. */
-  #watchForIdle(): void {
-    const writtenBytes = this.#writtenThisBootBytes;
-    if (this.#hasIdleTimer || this.#writtenAtIdleBytes === writtenBytes) return;
-    this.#hasIdleTimer = true;
-    this.#platform.clock.after(idleMs, () => {
-      this.#hasIdleTimer = false;
-      if (this.#writtenThisBootBytes === writtenBytes) {
-        this.#writtenAtIdleBytes = writtenBytes;
-        this.#files.setUncached(this.table.current.number, !this.#events.shouldCache());
-      }
-      this.prepare();
-    });
   }
 
   async #prepareAll(): Promise<void> {

@@ -37,8 +37,6 @@ export class Segments {
   readonly table: SegmentTable;
   /** Called when waiting records should try again. */
   onChange: () => void = () => {};
-  /** Whether new records will probably be read soon, and should stay in the page cache. */
-  shouldCache: () => boolean = () => true;
   readonly #files: SegmentFiles;
   readonly #preparation: SegmentPreparation;
   #isWaitingForSpace = false;
@@ -56,7 +54,6 @@ export class Segments {
       diskHasSpace: () => {
         this.#isWaitingForSpace = false;
       },
-      shouldCache: () => this.shouldCache(),
     });
   }
 
@@ -121,7 +118,7 @@ export class Segments {
     current.dirty = true;
     assert(current.writtenBytes <= current.preparedBytes, "writing beyond the prepared space");
     this.#preparation.noteCommit(bytes);
-    this.#files.setUncached(current.number, !this.shouldCache());
+    this.#files.setUncached(current.number, false);
     this.#preparation.prepare();
   }
 

@@ -262,16 +262,8 @@ export class MapLog implements StoreParticipant {
       if (ok || this.#isAbandoning) done(ok);
     };
     const claim = control ? "control" : "reserve";
-    // Only the primary's copy is worth caching, since gateways read small chunks from there.
-    const isRead = this.#replicas.get(shard)?.role.is !== "backup";
-    const stream = streamOf(shard);
-    const options = {
-      claim,
-      stream,
-      isRead,
-      isBackground,
-      owner: inline?.owner ?? noOwner,
-    } as const;
+    const owner = inline?.owner ?? noOwner;
+    const options = { claim, stream: streamOf(shard), isBackground, owner } as const;
     this.#store!.mapRecords.append(parts, chunk, logged, options);
   }
 

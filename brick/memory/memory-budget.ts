@@ -75,6 +75,8 @@ export interface MemoryParts {
   readonly mirrorBufferBytes: number;
   /** Memory of idle initiator connections: a limit against abuse, far above ordinary use. */
   readonly connectionBytes: number;
+  /** Data of the commands that a portal runs, which its sessions share. */
+  readonly commandDataBytes: number;
 }
 
 /** Each cache's share of the budget above `memoryBaseBytes`. The rest is for I/O and heap slack. */
@@ -136,6 +138,7 @@ export function memoryParts(memoryBytes: number): MemoryParts {
     logQueueBytes: Math.max(queueBytesMin, share(1 / 4, logQueueBytesMax)),
     mirrorBufferBytes: Math.max(mirrorBufferBytesMin, share(1 / 11, sendQueueBytesMax / 2)),
     connectionBytes: share(1 / 2),
+    commandDataBytes: share(1 / 4),
   };
 }
 
@@ -172,6 +175,8 @@ export function memoryRuntime(memoryBytes: number): MemoryRuntime {
     nodeFlags: [
       `--max-old-space-size=${Math.max(heapMiBMin, mib)}`,
       `--max-semi-space-size=${semiSpaceMiB}`,
+      // V8 collects short-lived buffers when they take twice this much. Its default is 32.
+      `--scavenger-max-new-space-capacity-mb=${Math.min(32, powerOfTwo(mib / 32))}`,
     ],
     environment: {
       MALLOC_MMAP_THRESHOLD_: String(256 * MiB),

@@ -4,9 +4,7 @@ import type { ChunkMarks } from "../chunk/mark-messages.ts";
 import { noOwner, type Owner, ownerAfterClaim } from "../chunk/owner.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { Log, LogRecord, RecordLocation } from "../log/log.ts";
-import type { PageCachePolicy } from "../log/page-cache-policy.ts";
 import type { Segments } from "../log/segments.ts";
-import { slotBytes } from "../log/slot-table.ts";
 import { totalBytes } from "../memory/parts.ts";
 import type { Clock } from "../platform/platform.ts";
 import type { Trace } from "../platform/traces.ts";
@@ -33,7 +31,6 @@ interface ChunkStoreDeps {
   readonly segments: Segments;
   readonly gauge: SpaceGauge;
   readonly throttle: Throttle;
-  readonly cachePolicy: PageCachePolicy;
   readonly index: ChunkIndex;
   readonly reads: ChunkReads;
   readonly slices: SliceReads;
@@ -164,7 +161,6 @@ export class ChunkStore {
 
   #write({ chunk, parts, owner, purpose, isBackground, done }: Put): void {
     const { lengthBytes } = chunk;
-    if (lengthBytes !== slotBytes) this.#deps.cachePolicy.add(lengthBytes, false);
     const record = { type: recordType.chunk, parts, bodyBytes: lengthBytes, chunk, owner } as const;
     const priority = { isBackground, isUpkeep: purpose === "upkeep" };
     this.appendRecord({ ...record, claim: "ordinary", stream: 0, ...priority }, (location) => {

@@ -1,7 +1,6 @@
 import { noOwner, type Owner } from "../chunk/owner.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { Log, RecordLocation } from "../log/log.ts";
-import type { PageCachePolicy } from "../log/page-cache-policy.ts";
 import type { Segments } from "../log/segments.ts";
 import type { Claim } from "../log/space-claims.ts";
 import type { ChunkStore } from "./chunk-store.ts";
@@ -10,7 +9,6 @@ import type { StoreCounters } from "./store-counters.ts";
 interface MapRecordWriterDeps {
   readonly log: Log;
   readonly segments: Segments;
-  readonly cachePolicy: PageCachePolicy;
   readonly chunks: ChunkStore;
   readonly counters: StoreCounters;
 }
@@ -25,8 +23,8 @@ export class MapRecordWriter {
 
   /**
    * Appends a record. If its body holds a `chunk`, that is indexed once durable. `done` runs when
-   * the record is durable, or with false if there was no space. `isRead` means that the chunk will
-   * probably be read on this brick. For `stream` and `isBackground`, see LogRecord.
+   * the record is durable, or with false if there was no space. For `stream` and `isBackground`,
+   * see LogRecord.
    */
   append(
     parts: readonly Buffer[],
@@ -35,22 +33,19 @@ export class MapRecordWriter {
     {
       claim = "ordinary",
       stream = 0,
-      isRead = true,
       isBackground = false,
       owner = noOwner,
     }: {
       claim?: Claim;
       stream?: number;
-      isRead?: boolean;
       isBackground?: boolean;
       owner?: Owner;
     } = {},
   ): void {
-    const { counters, cachePolicy, chunks } = this.#deps;
+    const { counters, chunks } = this.#deps;
     counters.mapRecords += 1;
     let bodyBytes = 0;
     for (const part of parts) bodyBytes += part.length;
-    cachePolicy.add(bodyBytes, isRead);
     const record = {
       type: recordType.map,
       parts,

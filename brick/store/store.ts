@@ -1,6 +1,5 @@
 import { type RecordChunk, type RecordHeader, recordType } from "../log/batch-format.ts";
 import { Log, type RecordLocation } from "../log/log.ts";
-import { PageCachePolicy } from "../log/page-cache-policy.ts";
 import type { DamagedRange, ReplaySinks } from "../log/replay.ts";
 import { SegmentFiles } from "../log/segment-files.ts";
 import { Segments } from "../log/segments.ts";
@@ -251,8 +250,6 @@ export class Store {
     this.marks = new Marks({ ...markFile, kv, index, protection, counters, noteChange });
     const outboardFile = new OutboardFile(platform.disk, segmentBytes, mayGrow);
     const shared = { log, writer, segments, index, protection, marks: this.marks, counters };
-    const cachePolicy = new PageCachePolicy();
-    segments.shouldCache = () => cachePolicy.shouldCache(clock.nowMs());
     this.chunks = new ChunkStore({
       ...shared,
       clock,
@@ -260,11 +257,10 @@ export class Store {
       throttle: this.throttle,
       trace: platform.trace,
       reads,
-      cachePolicy,
       logQueueBytesMax: memory.logQueueBytes,
       slices: new SliceReads({ index, files, reads, outboardFile }, memory.outboardCacheBytes),
     });
-    this.mapRecords = new MapRecordWriter({ ...shared, cachePolicy, chunks: this.chunks });
+    this.mapRecords = new MapRecordWriter({ ...shared, chunks: this.chunks });
     const cleaner = new SegmentCleaner(identity, { ...logParts, writer, reads, outboardFile });
     const checkpoint = () => {
       this.checkpoint();

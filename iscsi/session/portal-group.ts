@@ -31,6 +31,7 @@ export interface PortalGroupOptions {
   directory: VolumeDirectory;
   authority: Authority;
   connectionLimits?: ConnectionLimits;
+  commandDataBytes?: number | undefined;
   tag: number;
   announce: string;
   clock: Clock;
@@ -47,6 +48,7 @@ export function makePortalGroup(options: PortalGroupOptions): PortalGroup {
     connectionLimits: connectionLimitsDefault,
     onNameShared: () => {},
     ...options,
+    freeDataBytes: options.commandDataBytes ?? Number.MAX_SAFE_INTEGER,
     trace,
     slow: new SlowCommands({ clock, log, trace }),
     nameSharedMs: Number.NEGATIVE_INFINITY,

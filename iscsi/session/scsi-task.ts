@@ -6,7 +6,12 @@ import { findCommand } from "../scsi/command-table.ts";
 import { runCommand } from "../scsi/device-server.ts";
 import { isRevoked } from "../scsi/logical-unit.ts";
 import { scsiStatus, sense } from "../scsi/sense.ts";
-import { sessionDataBytesMax, stepBytesMax, unsentBytesMax } from "../wire/limits.ts";
+import {
+  sessionDataBytesMax,
+  sessionDataBytesMin,
+  stepBytesMax,
+  unsentBytesMax,
+} from "../wire/limits.ts";
 import { decodeLun } from "../wire/lun.ts";
 import { dataOut, scsiCommand } from "../wire/pdu.ts";
 import type { Pdu } from "../wire/pdu-stream.ts";
@@ -109,16 +114,28 @@ export function admitTasks(session: Session): void {
     const task = waiting[0]!;
     if (session.admittedTasks > 0) {
       if (session.orderedAdmitted || task.attribute === taskAttribute.ordered) return;
-      if (session.admittedBytes + task.costBytes > sessionDataBytesMax) return;
+      if (!fitsInMemory(task)) return;
     }
     if (session.connection.unsentBytes > unsentBytesMax) return;
     waiting.shift();
     session.admittedTasks += 1;
     session.admittedBytes += task.costBytes;
+    session.portalGroup.freeDataBytes -= task.costBytes;
     session.orderedAdmitted = task.attribute === taskAttribute.ordered;
     task.state = "receiving";
     advanceTask(task);
   }
+}
+
+/**
+ * A session may hold twice the memory that it leaves free in the portal. So busy sessions end up
+ * with equal shares, and one that is stuck cannot take everything (Choudhury and Hahne, "Dynamic
+ * queue length thresholds for shared-memory packet switches", 1998).
+ */
+function fitsInMemory({ session, costBytes }: ScsiTask): boolean {
+  const leftBytes = session.portalGroup.freeDataBytes - costBytes;
+  const shareBytes = Math.min(sessionDataBytesMax, Math.max(sessionDataBytesMin, 2 * leftBytes));
+  return session.admittedBytes + costBytes <= shareBytes;
 }
 
 /**
@@ -252,6 +269,7 @@ export function removeTask(task: ScsiTask): void {
   if (task.state === "receiving" || task.state === "running") {
     session.admittedTasks -= 1;
     session.admittedBytes -= task.costBytes;
+    session.portalGroup.freeDataBytes += task.costBytes;
     assert(session.admittedTasks > 0 || session.admittedBytes === 0, "only tasks hold memory");
     if (task.attribute === taskAttribute.ordered) session.orderedAdmitted = false;
   } else if (task.state === "waiting") {

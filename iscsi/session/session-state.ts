@@ -67,6 +67,8 @@ export interface PortalGroup {
   readonly metrics: TargetMetrics | null;
   readonly authority: Authority;
   readonly connectionLimits: ConnectionLimits;
+  /** The memory that is left for commands' data. The sessions' least shares can overdraw it. */
+  freeDataBytes: number;
   /** Logical units that sessions use, by volume uuid. */
   readonly units: Map<string, WatchedUnit>;
   /** The sessions by TSIH (session handle). An ended one stays until its last task finishes. */

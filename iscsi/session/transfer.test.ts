@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { MiB } from "../../brick/sizes.ts";
 import {
   type Answer,
   attach,
@@ -8,6 +9,8 @@ import {
   read10,
   senseText,
   settled,
+  TestInitiator,
+  target,
   testUnitReady,
   write10,
 } from "../testing/initiator.ts";
@@ -28,7 +31,9 @@ import {
   taskManagementRequest,
   taskManagementResponse,
 } from "../wire/pdu.ts";
+import { endSession } from "./portal-group.ts";
 import { admitTasks } from "./scsi-task.ts";
+import type { Session } from "./session-state.ts";
 
 test("a write takes immediate, unsolicited and solicited data, in that order", async () => {
   const { initiator } = await attach([
@@ -222,6 +227,38 @@ test("commands wait when a session's data would exceed its memory", async () => 
   // The command's memory is freed once its data are sent, which takes several event-loop turns.
   for (let turn = 0; turn <= transferBytesMax / dataInTurnBytesMax; turn += 1) await settled();
   assert.equal(finish.length, sessionDataBytesMax / transferBytesMax + 1);
+});
+
+test("sessions share the portal's memory, and stuck ones leave each other session some", async () => {
+  const { portalGroup, volume } = await attach();
+  portalGroup.freeDataBytes = 30 * MiB;
+  const finish: (() => void)[] = [];
+  const buffers = [Buffer.alloc(MiB)];
+  volume.read = () => new Promise((resolve) => finish.push(() => resolve({ ok: true, buffers })));
+  const sessions: Session[] = [];
+  for (let host = 0; host < 5; host += 1) {
+    const initiator = new TestInitiator(portalGroup);
+    initiator.login({ target, name: `iqn.2026-11.test:host${host}` });
+    await initiator.clearAttention();
+    for (let at = 0; at < 100; at += 1) {
+      initiator.command(read10(0, MiB / 512), { read: true, expectedLength: MiB });
+    }
+    sessions.push(initiator.connection.session!);
+  }
+  const running = () => sessions.map(({ admittedTasks }) => admittedTasks);
+  assert.deepEqual(running(), [20, 6, 2, 2, 2]);
+  for (let count = 0; count < 150; count += 1) {
+    finish.shift()!();
+    await settled();
+  }
+  assert.ok(
+    running().every((count) => count >= 4 && count <= 6),
+    running().join(),
+  );
+  for (const session of sessions) endSession(session, "the test is over");
+  for (const answer of finish) answer();
+  await settled();
+  assert.equal(portalGroup.freeDataBytes, 30 * MiB);
 });
 
 test("no command starts while too much is queued in the socket", async () => {

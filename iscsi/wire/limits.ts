@@ -78,6 +78,8 @@ export const immediateTasksMax = 16;
 export const heldDataBytesMax = 8 * KiB;
 /** Memory for a session's running commands. A single command always runs, however large. */
 export const sessionDataBytesMax = 64 * MiB;
+/** What a session's commands may always take, however much other sessions hold. */
+export const sessionDataBytesMin = 2 * MiB;
 /** Receive buffer of a busy connection. Large data segments get their own memory instead. */
 export const receiveSlabBytes = 64 * KiB;
 /** The receive buffer size for a connection that got fewer bytes than this in the last second. */

@@ -49,6 +49,7 @@ export const guardedProof: Proof = {
 };
 
 const portalGroupTag = 7;
+const commandDataBytes = 96 << 20;
 
 export function makeTarget(prng: Prng, metrics: TargetMetrics): TargetUnderTest {
   const volumes = new Map<VolumeRole, FuzzVolume>();
@@ -72,6 +73,7 @@ export function makeTarget(prng: Prng, metrics: TargetMetrics): TargetUnderTest 
   const portalGroup = makePortalGroup({
     directory,
     authority,
+    commandDataBytes,
     tag: portalGroupTag,
     announce: "192.0.2.1:3260",
     clock,
@@ -111,5 +113,5 @@ export function isAtRest({ portalGroup, volumes }: TargetUnderTest): boolean {
   const { sessions, nexuses, units, pendingChallenges: challenges } = portalGroup;
   const tables = sessions.size + nexuses.size + units.size + challenges.size;
   const waiting = [...volumes.values()].reduce((sum, volume) => sum + volume.waitingCount, 0);
-  return tables + waiting === 0;
+  return tables + waiting === 0 && portalGroup.freeDataBytes === commandDataBytes;
 }

@@ -18,7 +18,23 @@ export const dataPathMutants: readonly Mutant[] = [
       scenario: "malformed slice hashes and slices are refused",
     },
   ]),
+  ...inFile("iscsi/session/transfer.test.ts", [
+    {
+      name: "data path: a command does not return the portal's memory",
+      file: "iscsi/session/scsi-task.ts",
+      text: "session.portalGroup.freeDataBytes += task.costBytes;",
+      instead: "",
+      scenario: "sessions share the portal's memory, and stuck ones leave each other session some",
+    },
+  ]),
   ...inFile("brick/volume/gateway/read-parts.test.ts", [
+    {
+      name: "data path: all scattered grains of a read are fetched at once",
+      file: "brick/volume/gateway/read-parts.ts",
+      text: "read.scattered.length > 1",
+      instead: "false",
+      scenario: "the scattered grains of a read take turns, also while their holders are busy",
+    },
     {
       name: "data path: different chunks share a fetch",
       file: "brick/volume/gateway/read-parts.ts",

@@ -57,6 +57,7 @@ class ReadOperation extends Operation implements Reading {
   readonly resolve: (result: VolumeRead) => void;
   parts: readonly Part[] = noParts;
   readonly memories: LentMemory[] = [];
+  readonly scattered: Part[] = [];
   missing = 0;
   sequential = false;
   /** The range lock that a read of several grains holds until it is answered. */
@@ -166,6 +167,7 @@ class InnerReading implements Reading, Abandonable {
   readonly lengthBytes: number;
   parts: readonly Part[] = noParts;
   readonly memories: LentMemory[] = [];
+  readonly scattered: Part[] = [];
   missing = 0;
   sequential = false;
   answered = false;
@@ -416,7 +418,9 @@ export class Reads implements ChunkReceiver {
 
   #fetchBatch(part: Part): void {
     const { round } = part;
-    for (const index of beginBatch(part)) this.#sources.fetch(part, index, round);
+    const batch = beginBatch(part);
+    if (batch === null) return;
+    for (const index of batch) this.#sources.fetch(part, index, round);
     this.#chunkReady(part);
   }
 
@@ -461,14 +465,18 @@ export class Reads implements ChunkReceiver {
   #chunkReady(part: Part): void {
     part.missing -= 1;
     if (part.missing !== 0) return;
-    if (part.nextIndex === part.extents.length) this.#partReady(part.read);
-    else {
-      this.#attached.platform.clock.soon(() => {
-        if (part.read.answered) return;
-        this.#fetchBatch(part);
-        this.#sources.flush();
-      });
+    const { read, isScattered } = part;
+    if (part.nextIndex === part.extents.length) {
+      if (isScattered) read.scattered.shift();
+      this.#partReady(read);
     }
+    const next = read.scattered[0];
+    if (!isScattered || next === undefined) return;
+    this.#attached.platform.clock.soon(() => {
+      if (read.answered) return;
+      this.#fetchBatch(next);
+      this.#sources.flush();
+    });
   }
 
   #partReady(read: Reading): void {

@@ -11,6 +11,7 @@ import {
 import { noOwner } from "../../chunk/owner.ts";
 import { Prng } from "../../platform/prng.ts";
 import { KiB, sectorBytes } from "../../sizes.ts";
+import { ChunkSources } from "./chunk-sources.ts";
 import { shareFetch } from "./read-parts.ts";
 
 test("one read of a partly overwritten chunk serves all that is left of it", async () => {
@@ -73,3 +74,25 @@ for (const [kind, volume] of Object.entries({
     }
   });
 }
+
+test("the scattered grains of a read take turns, also while their holders are busy", async (t) => {
+  const bench = makeBench(makeCluster(1, {}, 2), uncached);
+  const { cluster, gateway } = bench;
+  const prng = new Prng(1);
+  const data = Buffer.alloc(4 * 64 * KiB);
+  for (let grainAt = 0; grainAt < data.length; grainAt += 64 * KiB) {
+    for (let at = grainAt; at < grainAt + 8 * KiB; at += KiB) {
+      await write(bench, at, Buffer.from(prng.fill(data.subarray(at, grainAt + 64 * KiB))));
+    }
+  }
+  assert.ok(bytesOf(await read(bench, 0, data.length)).equals(data));
+  const setBusy = (isBusy: boolean) => {
+    for (const number of [1, 2]) cluster.brick(number).isOverloaded = isBusy;
+  };
+  setBusy(true);
+  gateway.attached.platform.clock.after(300, () => setBusy(false));
+  const { mock } = t.mock.method(ChunkSources.prototype, "fetch");
+  const reading = gateway.read(0, data.length);
+  assert.equal(mock.callCount(), 3);
+  assert.ok(bytesOf(await cluster.time.until(reading)).equals(data));
+});

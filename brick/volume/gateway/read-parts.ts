@@ -3,7 +3,7 @@ import { rangeToDecrypt, type VolumeCipher } from "../../crypt/volume-cipher.ts"
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { Allocate } from "../../memory/pooled-results.ts";
-import { SmallBufferPool } from "../../memory/small-buffers.ts";
+import { copyOf } from "../../memory/small-buffers.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { slicesFor } from "../chunks/slice-plan.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";
@@ -14,8 +14,6 @@ const zeroGrain = Buffer.alloc(grainBytes);
  * in another large chunk, and those chunks take up to 128 times the memory of the read.
  */
 const batchBytesMax = 3 * grainBytes;
-/** In a shared pool, each copy would keep the chunks beside it alive. */
-const sectorCopies = new SmallBufferPool(grainBytes);
 const noExtents: readonly Extent[] = [];
 
 /** Data of a chunk, starting at offset `fromBytes` within it. */
@@ -63,6 +61,8 @@ export interface Reading {
   /** The pooled memory of the read's data, held until the answer is released. */
   readonly memories: LentMemory[];
   missing: number;
+  /** Its scattered parts, of which only the first is fetching. */
+  readonly scattered: Part[];
   /** True if the read starts where a recent one ended, which triggers read-ahead. */
   sequential: boolean;
   readonly answered: boolean;
@@ -145,9 +145,9 @@ export function beginRound(part: Part, extents: readonly Extent[]): void {
   part.nextIndex = 0;
 }
 
-/** Returns the indexes of the extents to fetch now. */
-export function beginBatch(part: Part): number[] {
-  const { extents } = part;
+/** Returns the indexes of the extents to fetch now, or null if the part must wait for its turn. */
+export function beginBatch(part: Part): number[] | null {
+  const { extents, read } = part;
   const batch: number[] = [];
   for (let batchBytes = 0; part.nextIndex < extents.length; part.nextIndex += 1) {
     const extent = extents[part.nextIndex]!;
@@ -156,7 +156,14 @@ export function beginBatch(part: Part): number[] {
     if (batchBytes > batchBytesMax) break;
     batch.push(part.nextIndex);
   }
-  part.isScattered ||= part.nextIndex < extents.length;
+  if (!part.isScattered && part.nextIndex < extents.length) {
+    part.isScattered = true;
+    read.scattered.push(part);
+    if (read.scattered.length > 1) {
+      part.nextIndex = 0;
+      return null;
+    }
+  }
   part.missing = batch.length + 1;
   return batch;
 }
@@ -170,9 +177,7 @@ export function copyNeeded(part: Part, extent: Extent, found: ChunkBytes): Chunk
   const offsetOf = (sector: number) =>
     Math.max(0, (extent.chunkSector + sector - extent.firstSector) * sectorBytes - found.fromBytes);
   const needed = found.bytes.subarray(offsetOf(firstSector), offsetOf(endSector));
-  const bytes = sectorCopies.take(needed.length);
-  bytes.set(needed);
-  return { bytes, fromBytes: found.fromBytes + offsetOf(firstSector) };
+  return { bytes: copyOf(needed), fromBytes: found.fromBytes + offsetOf(firstSector) };
 }
 
 /**

@@ -325,7 +325,7 @@ export const brick = z
     full: about(z.boolean(), "it takes no new data"),
     spare: about(z.boolean(), "it stays empty until another brick is lost"),
     witness: about(z.boolean(), "it only votes: a spare that is never used"),
-    rebalancing: about(z.boolean(), "data moves to it, because it is new"),
+    rebalancing: about(z.boolean(), "data moves to it, because it is emptier than the others"),
     capacityBytes: bytes,
     usedBytes: bytes,
     job: about(job.optional(), "the progress of its drain or rebalancing"),

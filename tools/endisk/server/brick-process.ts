@@ -56,6 +56,7 @@ import { fileSystemIdOf, ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
 import { settleCollector } from "../runtime/memory-settings.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
+import { residentBytes } from "../runtime/unused-memory.ts";
 import { ClusterAuthority } from "./authority.ts";
 import { certificateOf, httpFront } from "./http-front.ts";
 import { LateListener } from "./late-listener-io.ts";
@@ -250,7 +251,7 @@ async function openNode(
     memory: {
       budgetBytes: memoryBytes,
       parts,
-      residentBytes: () => process.memoryUsage.rss(),
+      residentBytes,
     },
     ...(!identity.begun && { identity: { clusterId, brick: self, uuid } }),
     addresses: advertisedAddresses(identity),
@@ -330,8 +331,9 @@ function openPortal(
   deps: PortalDeps,
 ): Promise<LateListener<Portal>> {
   const { identity, node, authority, commands } = deps;
+  const { connectionBytes, commandDataBytes } = memoryParts(memoryBytes);
   const limits = connectionLimitsFor({
-    memoryBytes: memoryParts(memoryBytes).connectionBytes,
+    memoryBytes: connectionBytes,
     openFilesMax: openFilesMax(),
   });
   const open = () =>
@@ -342,6 +344,7 @@ function openPortal(
       directory: node.volumes,
       authority,
       connectionLimits: limits,
+      commandDataBytes,
       log,
       metrics: commands,
       trace: node.platform.trace,

@@ -41,9 +41,9 @@ import {
 } from "../../command-line/site-options.ts";
 import { expectedCapacityBytes, readIdentity } from "../../data-folder/brick-identity-io.ts";
 import { saveCompiledCode } from "../../runtime/compiled-code-io.js";
-import { collectWhenIdle } from "../../runtime/idle-memory.ts";
 import { beginWithin } from "../../runtime/memory-exec-io.ts";
 import { StopDeadline } from "../../runtime/stop-deadline-io.ts";
+import { collectWhenIdle, trimNearBudget } from "../../runtime/unused-memory.ts";
 import { requireMachine } from "../../server/machine-needs-io.ts";
 import { pidFileIn, takePidFile } from "../../server/pid-file-io.ts";
 import { requireSpace, withStartSpace } from "../../server/start-space-io.ts";
@@ -395,6 +395,7 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
       service.ready(brick.statusLine);
       saveCompiledCode();
       collectWhenIdle();
+      trimNearBudget(options.memoryBytes);
       const why = await stopAsked;
       deadline = new StopDeadline(log);
       options.log(`brick ${brick.number} stops: ${why}`, "info");

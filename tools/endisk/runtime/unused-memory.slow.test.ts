@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { KiB, MiB } from "../../../brick/sizes.ts";
-import { collectWhenIdle, idleLooksToTrim, lookEveryMs } from "./idle-memory.ts";
+import { collectWhenIdle, idleLooksToTrim, lookEveryMs, trimNearBudget } from "./unused-memory.ts";
 
 test("an idle process collects its garbage, a busy one does not", async (t) => {
   // Let the event loop start, since its utilization is measured only from then on.
@@ -42,6 +42,19 @@ test("a process that stays idle returns fragmented heap memory to the system", a
   const freedBytes = beforeBytes - process.memoryUsage.rss();
   assert.ok(freedBytes > 32 * MiB, `${freedBytes} bytes of ${beforeBytes}`);
   assert.equal(kept.length, 500);
+});
+
+test("a process returns fragmented heap memory near its budget, and keeps it far below", (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const freedWith = (budgetShare: number) => {
+    const blocks = Array.from({ length: 8000 }, () => Buffer.allocUnsafeSlow(8 * KiB).fill(1));
+    for (const [at, block] of blocks.entries()) if (at % 16 !== 0) block.buffer.transfer(0);
+    const beforeBytes = process.memoryUsage.rss();
+    trimNearBudget(beforeBytes / budgetShare);
+    return beforeBytes - process.memoryUsage.rss();
+  };
+  assert.ok(freedWith(0.5) < 16 * MiB);
+  assert.ok(freedWith(0.95) > 32 * MiB);
 });
 
 /** Allocates 62 MiB in buffers of 8 KiB and keeps every sixteenth. */

@@ -2,6 +2,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { dropSpareMemory } from "../../../brick/memory/lent-memory.ts";
 import { trimHeap } from "../../../brick/platform/linux/c-library-io.ts";
+import { MiB } from "../../../brick/sizes.ts";
 
 /**
  * An idle process returns unused memory to the system. V8 alone would keep garbage until it needs
@@ -33,4 +34,37 @@ export function collectWhenIdle(): void {
     before = performance.eventLoopUtilization();
   };
   setInterval(check, lookEveryMs).unref();
+}
+
+const budgetCheckEveryMs = 100;
+const nearBudgetShare = 0.9;
+/** A trim takes 10 to 20 ms, and finds nothing unless the process has grown since the last one. */
+const trimGrowthBytesMin = 8 * MiB;
+/** Trims take at most this share of the time. */
+const trimTimeShare = 1 / 50;
+
+/** Returns malloc's free memory, about 30 MiB in a busy brick, whenever the budget is near. */
+export function trimNearBudget(memoryBytes: number): void {
+  let leastBytes = 0;
+  const check = () => {
+    const begunMs = performance.now();
+    const bytes = residentBytes();
+    leastBytes = Math.min(leastBytes, bytes);
+    if (bytes > Math.max(nearBudgetShare * memoryBytes, leastBytes + trimGrowthBytesMin)) {
+      trimHeap();
+      leastBytes = residentBytes();
+    }
+    const restMs = (performance.now() - begunMs) / trimTimeShare;
+    setTimeout(check, Math.min(lookEveryMs, Math.max(budgetCheckEveryMs, restMs))).unref();
+  };
+  check();
+}
+
+/** The memory of this process, or 0 while it has no free file descriptor to ask with. */
+export function residentBytes(): number {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    return 0;
+  }
 }
