@@ -65,7 +65,7 @@ test("the default budget is a small part of the machine's memory", () => {
 
 test("the default budget follows the capacity, as far as the machine has the memory", () => {
   assert.equal(memoryBytesOn(64 * GiB, 100 * GiB), memoryBytesOn(64 * GiB));
-  assert.equal(memoryBytesOn(64 * GiB, 10 * TiB), 2240 * MiB);
+  assert.equal(memoryBytesOn(64 * GiB, 10 * TiB), 2304 * MiB);
   assert.equal(memoryBytesOn(16 * GiB, 10 * TiB), 1 * GiB);
   assert.equal(memoryBytesOn(2 * GiB, 10 * TiB), memoryBytesDefault);
 });
@@ -77,7 +77,7 @@ test("the memory budget sets V8's heap flags and the allocator's trim threshold"
     "--max-semi-space-size=8",
     "--scavenger-max-new-space-capacity-mb=8",
   ]);
-  assert.equal(environment.MALLOC_TRIM_THRESHOLD_, String(6 * MiB));
+  assert.equal(environment.MALLOC_TRIM_THRESHOLD_, String(4 * MiB));
   const { nodeFlags: ofMuch } = memoryRuntime(4 * GiB);
   assert.deepEqual(ofMuch, [
     "--max-old-space-size=4096",

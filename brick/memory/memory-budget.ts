@@ -8,9 +8,9 @@ import { GiB, KiB, MiB } from "../sizes.ts";
 
 /**
  * What a busy gateway takes without any cache: program text, V8's heap and compiled code, threads,
- * and the data of commands in flight. An idle brick takes about 130 MiB.
+ * and buffers that await collection. An idle brick takes about 130 MiB.
  */
-export const memoryBaseBytes = 208 * MiB;
+export const memoryBaseBytes = 224 * MiB;
 /** With less, a gateway that has several busy volumes exceeds its budget. */
 export const memoryBytesMin = 320 * MiB;
 export const memoryBytesMax = 1024 * GiB;
@@ -85,11 +85,11 @@ const shares = {
   kvMemtable: 1 / 16,
   chunkCache: 7 / 64,
   outboardCache: 1 / 32,
-  // In the smallest budget this is 3.5 MiB: enough for seven streams to read 2 x 256 KiB ahead.
+  // In the smallest budget this is 3 MiB: enough for six streams to read 2 x 256 KiB ahead.
   readAhead: 1 / 32,
   mapCache: 1 / 16,
   mapTable: 1 / 16,
-  locationCache: 1 / 19,
+  locationCache: 1 / 17,
   marks: 1 / 8,
 } as const;
 /** Bytes of one extent in the map cache, and of one grain in a half-full table. */

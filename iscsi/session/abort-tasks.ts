@@ -1,3 +1,4 @@
+import { scsiStatus } from "../scsi/sense.ts";
 import { admitTasks, advanceTask, removeTask } from "./scsi-task.ts";
 import type { ScsiTask, Session } from "./session-state.ts";
 
@@ -43,7 +44,7 @@ export function answerTasksAborted(tasks: readonly ScsiTask[], settled: () => vo
   const sessions = new Set<Session>();
   for (const task of tasks) {
     if (task.state === "running") continue;
-    task.answersAborted = true;
+    task.earlyStatus = scsiStatus.taskAborted;
     sessions.add(task.session);
     if (task.state === "receiving") advanceTask(task);
   }

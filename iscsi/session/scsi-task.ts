@@ -7,8 +7,9 @@ import { runCommand } from "../scsi/device-server.ts";
 import { isRevoked } from "../scsi/logical-unit.ts";
 import { scsiStatus, sense } from "../scsi/sense.ts";
 import {
+  lunDataBytesMin,
+  memoryWaitMsMax,
   sessionDataBytesMax,
-  sessionDataBytesMin,
   stepBytesMax,
   unsentBytesMax,
 } from "../wire/limits.ts";
@@ -75,7 +76,7 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
     state: "held",
     aborted: false,
     cleared: false,
-    answersAborted: false,
+    earlyStatus: null,
     failure: null,
     damaged: false,
     volumeTask: null,
@@ -107,17 +108,10 @@ export function queueTask(task: ScsiTask): void {
   admitTasks(session);
 }
 
-/** Starts waiting tasks in order, as far as memory and ORDERED commands allow. */
+/** Starts waiting tasks, each LUN's in order, as far as memory and ORDERED commands allow. */
 export function admitTasks(session: Session): void {
-  const { waiting } = session;
-  while (waiting.length > 0) {
-    const task = waiting[0]!;
-    if (session.admittedTasks > 0) {
-      if (session.orderedAdmitted || task.attribute === taskAttribute.ordered) return;
-      if (!fitsInMemory(task)) return;
-    }
-    if (session.connection.unsentBytes > unsentBytesMax) return;
-    waiting.shift();
+  for (let task = nextToAdmit(session); task !== null; task = nextToAdmit(session)) {
+    session.waiting.splice(session.waiting.indexOf(task), 1);
     session.admittedTasks += 1;
     session.admittedBytes += task.costBytes;
     session.portalGroup.freeDataBytes -= task.costBytes;
@@ -127,15 +121,41 @@ export function admitTasks(session: Session): void {
   }
 }
 
+function nextToAdmit(session: Session): ScsiTask | null {
+  if (session.orderedAdmitted || session.connection.unsentBytes > unsentBytesMax) return null;
+  let passedLuns: Set<ScsiTask["lun"]> | undefined;
+  for (const task of session.waiting) {
+    if (session.admittedTasks === 0) return task;
+    if (task.attribute === taskAttribute.ordered) return null;
+    if (passedLuns?.has(task.lun)) continue;
+    if (session.admittedBytes + task.costBytes > sessionDataBytesMax) return null;
+    if (fitsInShare(task)) return task;
+    if (session.portalGroup.clock.nowMs() - task.receivedMs > memoryWaitMsMax) {
+      task.earlyStatus ??= scsiStatus.busy;
+      return task;
+    }
+    (passedLuns ??= new Set()).add(task.lun);
+  }
+  return null;
+}
+
 /**
- * A session may hold twice the memory that it leaves free in the portal. So busy sessions end up
- * with equal shares, and one that is stuck cannot take everything (Choudhury and Hahne, "Dynamic
- * queue length thresholds for shared-memory packet switches", 1998).
+ * A session may hold twice the memory that it leaves free in the portal, so busy sessions end up
+ * with equal shares (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet
+ * switches", 1998). Each LUN has a least share, which stuck commands of others cannot take.
  */
-function fitsInMemory({ session, costBytes }: ScsiTask): boolean {
+function fitsInShare({ session, lun, costBytes }: ScsiTask): boolean {
   const leftBytes = session.portalGroup.freeDataBytes - costBytes;
-  const shareBytes = Math.min(sessionDataBytesMax, Math.max(sessionDataBytesMin, 2 * leftBytes));
-  return session.admittedBytes + costBytes <= shareBytes;
+  if (session.admittedBytes + costBytes <= Math.max(lunDataBytesMin, 2 * leftBytes)) return true;
+  let heldBytes = 0;
+  for (const other of session.tasks.values()) {
+    if (other.lun === lun && isAdmitted(other)) heldBytes += other.costBytes;
+  }
+  return heldBytes === 0 || heldBytes + costBytes <= lunDataBytesMin;
+}
+
+function isAdmitted({ state }: ScsiTask): boolean {
+  return state === "receiving" || state === "running";
 }
 
 /**
@@ -153,11 +173,11 @@ export function receiveDataOut(session: Session, pdu: Pdu, isDamaged = false): v
 /** Runs the command if all its data have arrived, or requests more with R2Ts. */
 export function advanceTask(task: ScsiTask): void {
   assert(task.state === "receiving", "a command runs once, and only after its admission");
-  if (task.answersAborted) {
+  if (task.earlyStatus !== null) {
     // RFC 7143 §11.4.2: no response before all requested data have arrived.
     if (task.unsolicited || task.r2ts.length > 0) return;
     task.state = "running";
-    finishTask(task, withStatus(scsiStatus.taskAborted));
+    finishTask(task, withStatus(task.earlyStatus));
     return;
   }
   if (task.failure === null && task.damaged) {
@@ -266,7 +286,7 @@ function sendResult(task: ScsiTask, result: ScsiResult, sender: ResultSender): v
 export function removeTask(task: ScsiTask): void {
   const { session } = task;
   assert(task.state !== "ended", "a task frees its tag and its slot once");
-  if (task.state === "receiving" || task.state === "running") {
+  if (isAdmitted(task)) {
     session.admittedTasks -= 1;
     session.admittedBytes -= task.costBytes;
     session.portalGroup.freeDataBytes += task.costBytes;

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { VolumeTask } from "../../brick/volume/volume.ts";
+import { scsiStatus } from "../scsi/sense.ts";
 import {
   pattern,
+  read10,
   senseText,
   settled,
   TestInitiator,
@@ -11,6 +13,7 @@ import {
   write10,
 } from "../testing/initiator.ts";
 import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
+import { memoryWaitMsMax } from "../wire/limits.ts";
 import { decodeLun } from "../wire/lun.ts";
 import { taskManagementRequest, taskManagementResponse } from "../wire/pdu.ts";
 
@@ -324,5 +327,27 @@ test("a cold reset of a shared target spares the hosts that share no volume with
   assert.deepEqual(
     hosts.map(({ connection }) => connection.closing),
     ["afterFlush", "now", null],
+  );
+});
+
+test("commands that wait for memory delay no other LUN, and get BUSY in time", async (t) => {
+  const { portalGroup, volumes } = twoDisks();
+  portalGroup.freeDataBytes = 0;
+  const initiator = login(portalGroup);
+  await clear(initiator, lun3, flat300);
+  const stuck = t.mock.method(volumes[0]!, "read", () => new Promise(() => {}));
+  const read = (lun: object, expectedLength: number) =>
+    initiator.command(read10(0, expectedLength / 512), { ...lun, read: true, expectedLength });
+  for (const kib of [1024, 512, 1024, 4]) read(lun3, kib * 1024);
+  read(flat300, 1 << 20);
+  assert.equal((await initiator.outcome()).status, scsiStatus.good);
+  assert.equal(stuck.mock.callCount(), 2, "the short read does not pass the long one");
+  const laterMs = portalGroup.clock.nowMs() + memoryWaitMsMax + 1;
+  t.mock.method(portalGroup.clock, "nowMs", () => laterMs);
+  read(lun3, 512);
+  assert.equal((await initiator.outcome()).status, scsiStatus.busy);
+  assert.deepEqual(
+    stuck.mock.calls.slice(2).map((call) => call.arguments[1]),
+    [4096, 512],
   );
 });

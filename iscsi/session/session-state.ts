@@ -236,8 +236,8 @@ export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTa
   aborted: boolean;
   /** Aborted by another initiator with TAS off: answered only if it completes anyway. */
   cleared: boolean;
-  /** Aborted by another initiator before it ran. Gets TASK ABORTED once its data have arrived. */
-  answersAborted: boolean;
+  /** If set, the task never runs, and gets this status once its requested data have arrived. */
+  earlyStatus: number | null;
   /** Why the command must fail instead of running. */
   failure: Sense | null;
   /** True if a Data-Out PDU had a wrong digest. */

@@ -78,8 +78,10 @@ export const immediateTasksMax = 16;
 export const heldDataBytesMax = 8 * KiB;
 /** Memory for a session's running commands. A single command always runs, however large. */
 export const sessionDataBytesMax = 64 * MiB;
-/** What a session's commands may always take, however much other sessions hold. */
-export const sessionDataBytesMin = 2 * MiB;
+/** What a session's commands for one LUN may take, however much of the portal's others hold. */
+export const lunDataBytesMin = 2 * MiB;
+/** A command that has found no memory for this long gets BUSY, before its host times out. */
+export const memoryWaitMsMax = 10_000;
 /** Receive buffer of a busy connection. Large data segments get their own memory instead. */
 export const receiveSlabBytes = 64 * KiB;
 /** The receive buffer size for a connection that got fewer bytes than this in the last second. */

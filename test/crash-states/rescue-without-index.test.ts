@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { cpSync, globSync, mkdtempSync, rmSync, statSync, truncateSync } from "node:fs";
+import { globSync, mkdtempSync, rmSync, statSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { after, before, test } from "node:test";
+import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
 import { openRealKv } from "../../brick/platform/linux/kv-io.ts";
@@ -53,15 +53,16 @@ function contentOf(grain: number): Buffer {
 }
 
 const folder = mkdtempSync(path.join(tmpdir(), "endisk-rescue-"));
-const used = path.join(folder, "used");
 after(() => rmSync(folder, { recursive: true }));
 
-before(async () => {
+/** The folder of a stopped brick that has recycled its log since these grains were written. */
+async function usedBrick(name: string, grains: readonly Buffer[]): Promise<string> {
+  const used = path.join(folder, name);
   const node = await openGolden(used, options);
   await makeVolume(node);
   await makeVolume(node, "busy", "ce".repeat(16));
   const volume = await goldenVolume(node);
-  for (let grain = 0; grain < grainCount; grain += 1) await write(volume, grain, contentOf(grain));
+  for (const [grain, bytes] of grains.entries()) await write(volume, grain, bytes);
   const busy = await goldenVolume(node, "busy");
   for (let count = 0; node.store.superblock.recycled < 20; count += 1) {
     // A whole grain would go to a slot, and leave the log alone.
@@ -71,30 +72,28 @@ before(async () => {
   await node.close();
   // A start moves the index's write-ahead log into a table.
   await (await openRealKv(path.join(used, "index"), memoryPartsDefault)).close();
-});
-
-function copyOfBrick(name: string): string {
-  const copy = path.join(folder, name);
-  cpSync(used, copy, { recursive: true });
-  return copy;
+  return used;
 }
 
 test("a rescue is reported as incomplete if the index is lost and the log was recycled", async () => {
-  const copy = copyOfBrick("lost");
-  assert.deepEqual(await rescue(copy), { freshness: "newest", rescued: grainCount, lost: 0 });
-  rmSync(path.join(copy, "index"), { recursive: true });
-  assert.equal((await rescue(copy)).freshness, "incomplete");
+  // Of many writes, some would stay in the log, and their numbers would show that others are gone.
+  const used = await usedBrick("lost", [Buffer.alloc(grainBytes - sectorBytes, 1)]);
+  assert.equal((await rescue(used)).freshness, "newest");
+  rmSync(path.join(used, "index"), { recursive: true });
+  assert.equal((await rescue(used)).freshness, "incomplete");
 });
 
 test("what a truncated index has lost is never rescued as zeros", async () => {
-  const copy = copyOfBrick("truncated");
-  const tables = globSync(path.join(copy, "index", "*.sst"));
+  const grains = Array.from({ length: grainCount }, (_, grain) => contentOf(grain));
+  const used = await usedBrick("truncated", grains);
+  assert.deepEqual(await rescue(used), { freshness: "newest", rescued: grainCount, lost: 0 });
+  const tables = globSync(path.join(used, "index", "*.sst"));
   assert.equal(tables.length, 1);
   const { size } = statSync(tables[0]!);
   let cutsInMap = 0;
   for (let tenths = 9; tenths >= 1; tenths -= 1) {
     truncateSync(tables[0]!, Math.floor((size * tenths) / 10));
-    const { rescued, lost } = await rescue(copy);
+    const { rescued, lost } = await rescue(used);
     if (rescued > 0 && lost > 0) cutsInMap += 1;
     assert.equal(rescued + lost, grainCount, `with ${tenths} tenths of the file`);
   }

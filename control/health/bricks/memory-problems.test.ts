@@ -14,8 +14,8 @@ function problemsWith(memoryBytes: number, bytesPerChunk: number) {
 test("a budget that is too small is reported, with one that ends the warning", () => {
   const [problem, ...others] = problemsWith(320 * MiB, 64 * KiB);
   assert.deepEqual([problem?.subject, problem?.severity, others], ["brick 2", "warning", []]);
-  assert.match(problem!.advice, /`--memory 512MiB` or more; once full, it will need 1408MiB/);
-  assert.deepEqual(problemsWith(512 * MiB, 64 * KiB), []);
+  assert.match(problem!.advice, /`--memory 576MiB` or more; once full, it will need 1472MiB/);
+  assert.deepEqual(problemsWith(576 * MiB, 64 * KiB), []);
 });
 
 test("small chunks need more memory than large ones", () => {

@@ -5,10 +5,10 @@ import { trimHeap } from "../../../brick/platform/linux/c-library-io.ts";
 import { MiB } from "../../../brick/sizes.ts";
 
 /**
- * An idle process returns unused memory to the system. V8 alone would keep garbage until it needs
- * the space; collecting it makes a started brick 35 MiB smaller. malloc would keep fragmented free
- * memory, up to half of its total. A short pause between two bursts must not count: the collection
- * discards optimized code, and using the memory again costs page faults.
+ * Returns unused memory to the system, when the process is idle or near its budget. V8 alone would
+ * keep garbage until it needs the space; collecting it makes a started brick 35 MiB smaller. malloc
+ * would keep fragmented free memory, up to half of its total. A short pause does not count as idle:
+ * the collection discards optimized code, and using the memory again costs page faults.
  */
 
 export const lookEveryMs = 5000;
@@ -37,7 +37,7 @@ export function collectWhenIdle(): void {
 }
 
 const budgetCheckEveryMs = 100;
-const nearBudgetShare = 0.9;
+const nearBudgetShare = 0.85;
 /** A trim takes 10 to 20 ms, and finds nothing unless the process has grown since the last one. */
 const trimGrowthBytesMin = 8 * MiB;
 /** Trims take at most this share of the time. */
