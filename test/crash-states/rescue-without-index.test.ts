@@ -76,7 +76,7 @@ async function usedBrick(name: string, grains: readonly Buffer[]): Promise<strin
 }
 
 test("a rescue is reported as incomplete if the index is lost and the log was recycled", async () => {
-  // Of many writes, some would stay in the log, and their numbers would show that others are gone.
+  // One write only: a later one that stays in the log would show that others are gone.
   const used = await usedBrick("lost", [Buffer.alloc(grainBytes - sectorBytes, 1)]);
   assert.equal((await rescue(used)).freshness, "newest");
   rmSync(path.join(used, "index"), { recursive: true });
