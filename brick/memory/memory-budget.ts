@@ -175,8 +175,6 @@ export function memoryRuntime(memoryBytes: number): MemoryRuntime {
     nodeFlags: [
       `--max-old-space-size=${Math.max(heapMiBMin, mib)}`,
       `--max-semi-space-size=${semiSpaceMiB}`,
-      // V8 collects short-lived buffers when they take twice this much. Its default is 32.
-      `--scavenger-max-new-space-capacity-mb=${Math.min(32, powerOfTwo(mib / 32))}`,
     ],
     environment: {
       MALLOC_MMAP_THRESHOLD_: String(256 * MiB),
