@@ -188,5 +188,5 @@ export function memoryRuntime(memoryBytes: number): MemoryRuntime {
 
 /** How much the heap may grow between two collections, in percent. */
 export function heapGrowthPercent(memoryBytes: number): number {
-  return Math.max(20, Math.min(100, Math.floor((memoryBytes - memoryBaseBytes) / (4 * MiB))));
+  return Math.max(28, Math.min(100, Math.floor((memoryBytes - memoryBaseBytes) / (4 * MiB))));
 }

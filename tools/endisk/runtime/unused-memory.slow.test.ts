@@ -54,7 +54,7 @@ test("a process returns fragmented heap memory near its budget, and keeps it far
     return beforeBytes - process.memoryUsage.rss();
   };
   assert.ok(freedWith(0.5) < 16 * MiB);
-  assert.ok(freedWith(0.95) > 32 * MiB);
+  assert.ok(freedWith(0.99) > 32 * MiB);
 });
 
 /** Allocates 62 MiB in buffers of 8 KiB and keeps every sixteenth. */

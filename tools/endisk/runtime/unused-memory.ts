@@ -37,7 +37,8 @@ export function collectWhenIdle(): void {
 }
 
 const budgetCheckEveryMs = 100;
-const nearBudgetShare = 0.85;
+/** A trim breaks up huge pages. From 0.85 on, it slowed large reads that would have fitted. */
+const nearBudgetShare = 0.97;
 /** A trim takes 10 to 20 ms, and finds nothing unless the process has grown since the last one. */
 const trimGrowthBytesMin = 8 * MiB;
 /** Trims take at most this share of the time. */
