@@ -1,5 +1,6 @@
 import { assert } from "../assert.ts";
 import { joined, PartsCursor } from "../memory/parts.ts";
+import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
 import { message } from "../rpc/message.ts";
 import { MiB } from "../sizes.ts";
@@ -71,7 +72,7 @@ export function encodeChunkPut(
   const parts = Buffer.isBuffer(bytes) ? [bytes] : bytes;
   let lengthBytes = 0;
   for (const part of parts) lengthBytes += part.length;
-  const header = Buffer.alloc(putHeaderBytes);
+  const header = pooledZeros(putHeaderBytes);
   header[0] = version;
   let at = header.writeUInt32BE(lengthBytes, 4);
   at += key.copy(header, at);
@@ -156,7 +157,7 @@ export type GetResult =
 
 export function encodeChunkGetReply(results: readonly GetResult[]): Buffer[] {
   assert(results.length >= 1 && results.length <= getKeysMax);
-  const header = Buffer.alloc(keysHeaderBytes + results.length * getEntryBytes);
+  const header = pooledZeros(keysHeaderBytes + results.length * getEntryBytes);
   header[0] = version;
   header[1] = results.length;
   const parts: Buffer[] = [header];
@@ -213,7 +214,7 @@ export function decodeChunkHas(body: Buffer): Buffer[] | null {
 }
 
 export function encodeChunkHasReply(has: readonly boolean[]): Buffer[] {
-  const bits = Buffer.alloc(Math.ceil(has.length / 8));
+  const bits = pooledZeros(Math.ceil(has.length / 8));
   for (let at = 0; at < has.length; at += 1) if (has[at]) bits[at >> 3]! |= 0x80 >> (at & 7);
   return [countHeader(has.length), bits];
 }

@@ -1,4 +1,4 @@
-import { blake3InDomain, hashBytes, writeBlake3 } from "../blake3.ts";
+import { blake3Hex, blake3InDomain, hashBytes } from "../blake3.ts";
 import { PartsCursor, totalBytes } from "../memory/parts.ts";
 import { grainBytes, KiB, sectorBytes } from "../sizes.ts";
 
@@ -36,11 +36,11 @@ export function slicesBytes(chunkBytes: number, first: number, count: number): n
 export function outboardOf(bytes: Buffer | readonly Buffer[], sliceBytes = hashSliceBytes): Buffer {
   let leftBytes = totalBytes(bytes);
   const cursor = new PartsCursor(Buffer.isBuffer(bytes) ? [bytes] : bytes);
-  const outboard = Buffer.allocUnsafe(Math.ceil(leftBytes / sliceBytes) * hashBytes);
-  for (let at = 0; leftBytes > 0; at += hashBytes, leftBytes -= sliceBytes) {
-    writeBlake3(cursor.take(Math.min(sliceBytes, leftBytes))!, outboard, at);
+  let hex = "";
+  for (; leftBytes > 0; leftBytes -= sliceBytes) {
+    hex += blake3Hex(cursor.take(Math.min(sliceBytes, leftBytes))!);
   }
-  return outboard;
+  return Buffer.from(hex, "hex");
 }
 
 export function isOutboardOf(outboard: Buffer, key: Buffer): boolean {

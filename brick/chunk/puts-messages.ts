@@ -1,5 +1,6 @@
 import { assert } from "../assert.ts";
 import { PartsCursor } from "../memory/parts.ts";
+import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
 import { message } from "../rpc/message.ts";
 import { MiB } from "../sizes.ts";
@@ -30,7 +31,7 @@ export type ChunkToPut = Omit<ChunkPut, "gcEpoch">;
 
 export function encodeChunkPuts(chunks: readonly ChunkToPut[], gcEpoch: number): Buffer[] {
   assert(chunks.length >= 1 && chunks.length <= putsMax);
-  const header = Buffer.alloc(headerBytes + chunks.length * entryBytes);
+  const header = pooledZeros(headerBytes + chunks.length * entryBytes);
   header[0] = version;
   header[1] = chunks.length;
   let at = header.writeUInt32BE(gcEpoch, 4);

@@ -236,7 +236,9 @@ class ReplayedLog {
   }
 
   #add(key: Buffer, entry: ChunkEntry): void {
-    this.#entries.push({ key: chunkKvKey(key), value: encodeChunkEntry(entry) });
+    // The encoded entry is a slice of shared memory, which the batch may outlive.
+    const value = Buffer.from(encodeChunkEntry(entry));
+    this.#entries.push({ key: chunkKvKey(key), value });
     if (this.#entries.length >= batchEntriesMax) this.write();
   }
 

@@ -1,5 +1,6 @@
 import { assert } from "../../assert.ts";
 import { noOwner, type Owner, readOwner } from "../../chunk/owner.ts";
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { writeUint64 } from "../../memory/uint64.ts";
 import { type BrickNumber, sectorsPerGrain } from "../../sizes.ts";
 import { decodeGrain, hasChunk, holdersMax, isPart, withKeyDomain } from "../table/grain.ts";
@@ -146,7 +147,7 @@ function writeEntryHead(entry: Entry, commitOp: number, withInline: boolean): Bu
   const partCount = partCountOf(entry);
   const recordBytes = recordBytesIn(entry);
   const tailBytes = partsBytesOf(entry.kind, partCount) + recordBytes;
-  const head = Buffer.alloc(entryHeadBytes + tailBytes);
+  const head = pooledZeros(entryHeadBytes + tailBytes);
   head[0] = entryVersion;
   head[1] = entryKinds.indexOf(entry.kind);
   if (entry.inlineBytes > 0) head[2] = withInline ? flagInlineFollows : flagInlineStored;

@@ -1,4 +1,5 @@
 import { assert } from "../../assert.ts";
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { message } from "../../rpc/message.ts";
 import {
@@ -35,7 +36,7 @@ assert(groupPartsMax <= 0xff);
 
 export function encodeMapGroup(request: MapGroupRequest): Buffer[] {
   const { parts } = request;
-  const out = Buffer.alloc(headBytes + parts.length * groupPartBytes);
+  const out = pooledZeros(headBytes + parts.length * groupPartBytes);
   out[0] = version;
   out[1] = parts.length;
   let at = out.writeUInt16BE(request.shard, 2);

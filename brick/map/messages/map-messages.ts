@@ -1,6 +1,7 @@
 import { assert } from "../../assert.ts";
 import { noOwner, type Owner, readOwner } from "../../chunk/owner.ts";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import type { Codec } from "../../platform/codec.ts";
 import { message } from "../../rpc/message.ts";
@@ -189,7 +190,7 @@ export function encodeMapWrite(request: MapWriteRequest): Buffer[] {
   assert(isWriteRange(request), "a map write of no valid range");
   if (part === null) return inline === null ? [out] : [out, ...inline];
   assert(isPart(part, request.sectorCount));
-  const tail = Buffer.alloc(partBytes);
+  const tail = pooledZeros(partBytes);
   tail[0] = part.chunkSector;
   tail[1] = part.chunkSectors;
   return [out, tail];
@@ -273,7 +274,7 @@ const lookupBytes = 44;
 export function encodeMapLookup(request: MapLookupRequest): Buffer[] {
   const { grainCount } = request;
   assert(grainCount >= 1 && grainCount <= lookupGrainsMax);
-  const out = Buffer.alloc(lookupBytes);
+  const out = pooledZeros(lookupBytes);
   out[1] = request.isHandoff ? 1 : 0;
   let at = writeStart(out, request.shard, request.view);
   at = out.writeUIntBE(request.branch, at, 6);
@@ -315,7 +316,7 @@ const fenceBytes = 32;
 const cancelBytes = 48;
 
 export function encodeMapFence(request: MapFenceRequest): Buffer[] {
-  const out = Buffer.alloc(fenceBytes);
+  const out = pooledZeros(fenceBytes);
   assert(writeAttachment(out, request, request.generation) === fenceBytes);
   return [out];
 }
@@ -326,7 +327,7 @@ export function decodeMapFence(body: Buffer): MapFenceRequest | null {
 }
 
 export function encodeMapCancel(request: MapCancelRequest): Buffer[] {
-  const out = Buffer.alloc(cancelBytes);
+  const out = pooledZeros(cancelBytes);
   let at = writeAttachment(out, request, 0);
   at = writeUint64(out, request.sequence, at);
   at = writeUint64(out, request.lowWater, at);

@@ -1,5 +1,6 @@
 import { assert } from "../../assert.ts";
 import { chunkBytesMax } from "../../chunk/key.ts";
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { messageBodyBytesMax } from "../../rpc/frame.ts";
 import { message, rawBytes } from "../../rpc/message.ts";
 import { KiB } from "../../sizes.ts";
@@ -84,7 +85,7 @@ export const mapFetchMessage = message({
 });
 
 function encodeFetch(request: FetchRequest): Buffer {
-  const bytes = Buffer.alloc(fetchBytes);
+  const bytes = pooledZeros(fetchBytes);
   bytes.writeUInt16BE(request.shard, 0);
   bytes.writeUInt32BE(request.view, 4);
   bytes.writeUIntBE(request.firstOp, 8, 6);

@@ -1,3 +1,4 @@
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { message } from "../../rpc/message.ts";
 import { type DecodedEntry, decodeEntry } from "../messages/entry.ts";
 import { type ViewStart, viewStartsMax } from "./replica-metadata.ts";
@@ -69,7 +70,7 @@ export interface OverlayPayload {
 type Overlay = Omit<OverlayPayload, "windows"> & { windows: DedupWindows };
 
 export function encodeReplicaHead(head: ReplicaHead): Buffer {
-  const bytes = Buffer.alloc(replicaHeadBytes);
+  const bytes = pooledZeros(replicaHeadBytes);
   bytes[0] = version;
   bytes[1] = replicaKinds[head.kind];
   bytes.writeUInt16BE(head.shard, 2);
@@ -153,7 +154,7 @@ const recordHeadBytes = 20;
 export function encodeRecords(records: readonly RecordPart[]): Buffer[] {
   const parts: Buffer[] = [];
   for (const record of records) {
-    const head = Buffer.alloc(recordHeadBytes);
+    const head = pooledZeros(recordHeadBytes);
     head.writeUIntBE(record.branch, 0, 6);
     head.writeUIntBE(record.grain, 6, 6);
     head.writeUInt32BE(record.generation, 12);

@@ -1,3 +1,4 @@
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import type { TableEntry } from "../table/cached-records.ts";
 import { decodeGrain } from "../table/grain.ts";
 import { type GrainKey, uint32Max, uint48Max } from "../table/map-table-keys.ts";
@@ -119,7 +120,7 @@ function* pagesBetween(replica: Replica, from: GrainKey | null, last: GrainKey |
 const partHeadBytes = 8;
 
 function partHead(id: number, end: boolean): Buffer {
-  const head = Buffer.alloc(partHeadBytes);
+  const head = pooledZeros(partHeadBytes);
   head.writeUInt32BE(id, 0);
   head[4] = end ? 1 : 0;
   return head;

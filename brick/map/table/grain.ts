@@ -1,8 +1,9 @@
 import { assert } from "../../assert.ts";
 import { dataFragmentCounts, fragmentsMax } from "../../chunk/fragment.ts";
 import { noOwner, type OwnedKey, type Owner, readOwner } from "../../chunk/owner.ts";
+import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
-import { type BrickNumber, sectorsPerGrain } from "../../sizes.ts";
+import { type BrickNumber, KiB, sectorsPerGrain } from "../../sizes.ts";
 import { type ChunkForm, fragmentIndexOf } from "./stored-parts.ts";
 
 /** The most bricks that an extent lists as holding its chunk. That is enough to find a copy. */
@@ -341,12 +342,13 @@ const ownerAt = 24;
 const keyAt = 32;
 const partCountMax = sectorsPerGrain + movedMax;
 export const grainRecordBytesMax = recordHeaderBytes + partCountMax * extentBytes;
+/** Records are long-lived, so the pool's buffers are small: about ten records share one. */
+const recordMemory = new SmallBufferPool(8 * KiB);
 
 /** Allocates a record for `partCount` extents and moved chunks, and writes its header. */
 export function beginRecord(partCount: number, { op, generation }: LastChange): Buffer {
   assert(partCount <= partCountMax);
-  // A record lives long, and in Node's shared pool it would keep its neighbours alive.
-  const out = Buffer.allocUnsafeSlow(recordHeaderBytes + partCount * extentBytes);
+  const out = recordMemory.take(recordHeaderBytes + partCount * extentBytes);
   out[0] = recordVersion;
   out[1] = 0;
   out.writeUInt16BE(partCount, 2);

@@ -5,6 +5,7 @@ import { crc32 } from "../../crc32.ts";
 import type { RecordChunk } from "../../log/batch-format.ts";
 import type { RecordLocation } from "../../log/log.ts";
 import type { Segment } from "../../log/segment.ts";
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import type { KvChange } from "../../platform/platform.ts";
 
@@ -98,7 +99,7 @@ export function readChunkKey(bytes: Buffer, endAt: number, out = Buffer.alloc(ch
 }
 
 export function encodeChunkEntry(entry: ChunkEntry): Buffer {
-  const out = Buffer.alloc(chunkValueBytes);
+  const out = pooledZeros(chunkValueBytes);
   out[0] = 1;
   out[1] = entry.damaged ? flagDamaged : 0;
   let at = writeSeptets(out, entry.gcEpoch, 2, 3);
@@ -170,7 +171,7 @@ export const checkpointNone: Checkpoint = {
 };
 
 export function encodeCheckpoint(checkpoint: Checkpoint): Buffer {
-  const out = Buffer.alloc(checkpointBytes);
+  const out = pooledZeros(checkpointBytes);
   out[0] = 1;
   let at = writeUint64(out, checkpoint.position, 4);
   at = out.writeUInt32BE(checkpoint.segment, at);
@@ -249,7 +250,7 @@ export function segmentKvKey(segment: number): Buffer {
 }
 
 export function encodeSegmentRow(segment: Segment): Buffer {
-  const out = Buffer.alloc(segmentRowBytes + (segment.namedSlots?.length ?? 0));
+  const out = pooledZeros(segmentRowBytes + (segment.namedSlots?.length ?? 0));
   out[0] = 1;
   const state = segment.state === "ready" ? "free" : segment.state;
   out[1] = states.indexOf(state) + 1;
@@ -288,7 +289,7 @@ const scrubPositionBytes = 16;
 export type ScrubPosition = Pick<RecordLocation, "segment" | "epoch" | "offsetBytes">;
 
 export function encodeScrubPosition({ segment, epoch, offsetBytes }: ScrubPosition): Buffer {
-  const out = Buffer.alloc(scrubPositionBytes);
+  const out = pooledZeros(scrubPositionBytes);
   out[0] = 1;
   let at = out.writeUInt32BE(segment, 4);
   at = out.writeUInt32BE(epoch, at);

@@ -11,6 +11,7 @@ import {
 } from "../../map/table/grain.ts";
 import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
 import { lend } from "../../memory/lent-memory.ts";
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 
@@ -57,7 +58,7 @@ export function sourcesOf(records: readonly (readonly Extent[])[]): Map<string, 
       const name = sourceName(extent);
       let source = sources.get(name);
       if (source === undefined) {
-        source = { ...extent, isRead: Buffer.alloc(extent.chunkSectors) };
+        source = { ...extent, isRead: pooledZeros(extent.chunkSectors) };
         sources.set(name, source);
       }
       source.isRead.fill(1, ...neededRange(extent));

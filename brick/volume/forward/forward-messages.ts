@@ -1,5 +1,6 @@
 import { assert } from "../../assert.ts";
 import type { NexusId } from "../../logical-unit/unit-record.ts";
+import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../../memory/uint64.ts";
 import { message } from "../../rpc/message.ts";
 import { type BrickNumber, MiB, TiB } from "../../sizes.ts";
@@ -59,7 +60,7 @@ export function encodeForward(request: ForwardRequest): Buffer {
   const { nexus } = request;
   const initiatorPort = Buffer.from(nexus?.initiatorPort ?? "");
   assert(initiatorPort.length <= initiatorPortBytesMax);
-  const head = Buffer.alloc(fixedBytes + initiatorPort.length);
+  const head = pooledZeros(fixedBytes + initiatorPort.length);
   head[0] = version;
   head[1] = initiatorPort.length;
   head.writeUInt16BE(nexus?.targetPort ?? 0, 2);
@@ -119,7 +120,7 @@ export interface ConfirmRequest {
 const confirmBytes = 24;
 
 export function encodeConfirm({ boot, sequence, gatewayMs }: ConfirmRequest): Buffer {
-  const bytes = Buffer.alloc(confirmBytes);
+  const bytes = pooledZeros(confirmBytes);
   for (const [at, value] of [boot, sequence, gatewayMs].entries())
     writeUint64(bytes, value, 8 * at);
   return bytes;
@@ -173,7 +174,7 @@ export function decodePartReply(bytes: Buffer): { attempt: number; data: Buffer 
 const copySourceBytes = 24;
 
 export function encodeCopySource(source: CopySource): Buffer {
-  const bytes = Buffer.alloc(copySourceBytes);
+  const bytes = pooledZeros(copySourceBytes);
   assert(bytes.write(source.uuid, 0, "hex") === 16);
   writeUint64(bytes, source.offsetBytes, 16);
   return bytes;
@@ -231,7 +232,7 @@ export function decodeForwardReply(body: Buffer): ForwardReply | null {
 
 /** Encodes the ranges of a GET LBA STATUS reply, each as mapped[1] zero[3] length[8]. */
 export function encodeRuns(runs: readonly AllocationRun[]): Buffer {
-  const bytes = Buffer.alloc(runs.length * 12);
+  const bytes = pooledZeros(runs.length * 12);
   for (const [index, run] of runs.entries()) {
     bytes[index * 12] = run.mapped ? 1 : 0;
     writeUint64(bytes, run.lengthBytes, index * 12 + 4);

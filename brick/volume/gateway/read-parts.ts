@@ -3,7 +3,7 @@ import { rangeToDecrypt, type VolumeCipher } from "../../crypt/volume-cipher.ts"
 import type { Extent } from "../../map/table/grain.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { Allocate } from "../../memory/pooled-results.ts";
-import { copyOf } from "../../memory/small-buffers.ts";
+import { SmallBufferPool } from "../../memory/small-buffers.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { slicesFor } from "../chunks/slice-plan.ts";
 import type { VolumeFault, VolumeRead } from "../volume.ts";
@@ -14,6 +14,8 @@ const zeroGrain = Buffer.alloc(grainBytes);
  * in another large chunk, and those chunks take up to 128 times the memory of the read.
  */
 const batchBytesMax = 3 * grainBytes;
+/** In a shared pool, each copy would keep the chunks beside it alive. */
+const sectorCopies = new SmallBufferPool(grainBytes);
 const noExtents: readonly Extent[] = [];
 
 /** Data of a chunk, starting at offset `fromBytes` within it. */
@@ -177,7 +179,9 @@ export function copyNeeded(part: Part, extent: Extent, found: ChunkBytes): Chunk
   const offsetOf = (sector: number) =>
     Math.max(0, (extent.chunkSector + sector - extent.firstSector) * sectorBytes - found.fromBytes);
   const needed = found.bytes.subarray(offsetOf(firstSector), offsetOf(endSector));
-  return { bytes: copyOf(needed), fromBytes: found.fromBytes + offsetOf(firstSector) };
+  const bytes = sectorCopies.take(needed.length);
+  bytes.set(needed);
+  return { bytes, fromBytes: found.fromBytes + offsetOf(firstSector) };
 }
 
 /**
