@@ -81,3 +81,10 @@ test("a grain whose record is lost is unwritten only if a complete replica says 
     assert.equal(wholeGrains(MergedShard.merge(0, maps, [firstView])!, oldBranch), !damaged);
   }
 });
+
+test("a recycled log without an index proves no grain unwritten, even if it has the first op", async () => {
+  for (const lacksRecycled of [false, true]) {
+    const map = Object.assign(await stoppedMap({ damaged: true }), { lacksRecycled });
+    assert.equal(wholeGrains(MergedShard.merge(0, [map], [firstView])!, oldBranch), !lacksRecycled);
+  }
+});

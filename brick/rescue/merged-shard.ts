@@ -56,7 +56,7 @@ export class MergedShard {
   readonly missingOps: number;
   readonly #source: Source;
   readonly #sources: readonly Source[];
-  /** True if the oldest ops are missing, so an unmapped sector may have held data. */
+  /** True if the oldest or recycled ops are missing, so an unmapped sector may have held data. */
   readonly #lacksBase: boolean;
   /** The same shard merged without the damaged brick. It supplies grains that were lost there. */
   readonly #spare: MergedShard | null;
@@ -102,7 +102,8 @@ export class MergedShard {
     this.isComplete = status.isComplete;
     this.isOutdated = status.isOutdated;
     this.missingOps = gaps.reduce((sum, { firstOp, lastOp }) => sum + lastOp + 1 - firstOp, 0);
-    this.#lacksBase = gaps[0]?.firstOp === 1;
+    const isRemnant = !status.isComplete && source.map.hasOnlyRemnants(source.replica.shard);
+    this.#lacksBase = gaps[0]?.firstOp === 1 || isRemnant;
     this.#spare = spare;
   }
 

@@ -38,10 +38,14 @@ const changesBytesMax = 64 * MiB;
  * overlay of a replica that was down.
  */
 export class StoppedMap {
+  /** Set if no sound checkpoint covers the segments that the log has recycled. */
+  lacksRecycled = false;
   readonly table = new MapTable();
   readonly #brick: BrickNumber;
   readonly #kv: Kv;
   readonly #lost: OpenedIndex["lost"];
+  /** The shards that the index knew before the log was replayed. */
+  readonly #indexed: ReadonlySet<number>;
   readonly #byShard = new Map<number, Replica[]>();
   #incarnationNext = ownIncarnations;
   #canSpill = true;
@@ -57,6 +61,12 @@ export class StoppedMap {
       if (!restore(replica, state)) replica.broken = true;
     }
     if (fault === "index_damaged") this.#restoreStates();
+    this.#indexed = new Set(this.shards);
+  }
+
+  /** Whether all that is known of the shard is what recycling has left of the log. */
+  hasOnlyRemnants(shard: number): boolean {
+    return this.lacksRecycled && !this.#indexed.has(shard);
   }
 
   /** True if some records of the checkpoint are lost. */

@@ -118,6 +118,7 @@ export class StoppedStore {
     const isLossy = superblock.tornTail || superblock.damaged || superblock.boot === 0 || mayLack;
     // The map records of recycled segments survive only in the index.
     const lacksRecycled = checkpoint === null && superblock.recycled > 0;
+    for (const map of maps) map.lacksRecycled = lacksRecycled;
     if (isLossy || lacksRecycled || !read.clean || read.damagedRanges > 0) {
       for (const map of maps) map.doubtAll();
     }

@@ -55,16 +55,22 @@ function contentOf(grain: number): Buffer {
 const folder = mkdtempSync(path.join(tmpdir(), "endisk-rescue-"));
 after(() => rmSync(folder, { recursive: true }));
 
-/** The folder of a stopped brick that has recycled its log since these grains were written. */
+/** The folder of a stopped brick that has recycled its log while these grains were written. */
 async function usedBrick(name: string, grains: readonly Buffer[]): Promise<string> {
   const used = path.join(folder, name);
   const node = await openGolden(used, options);
   await makeVolume(node);
   await makeVolume(node, "busy", "ce".repeat(16));
   const volume = await goldenVolume(node);
-  for (const [grain, bytes] of grains.entries()) await write(volume, grain, bytes);
   const busy = await goldenVolume(node, "busy");
-  for (let count = 0; node.store.superblock.recycled < 20; count += 1) {
+  // The records of all grains span more log than the brick has, so some are surely overwritten.
+  for (
+    let count = 0;
+    count < 3 * grains.length || node.store.superblock.recycled < 20;
+    count += 1
+  ) {
+    const grain = count / 2;
+    if (grain in grains) await write(volume, grain, grains[grain]!);
     // A whole grain would go to a slot, and leave the log alone.
     await write(busy, count % 8, Buffer.alloc(grainBytes - sectorBytes, count));
     if (count % 16 === 0) await node.store.checkpoint();

@@ -28,6 +28,16 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "a table with a single data block is salvaged without a gap",
     },
   ]),
+  ...inFile("brick/rescue/merged-shard.test.ts", [
+    {
+      name: "a rescue returns zeros for grains whose records were recycled",
+      file: "brick/rescue/merged-shard.ts",
+      text: " || isRemnant",
+      instead: "",
+      scenario:
+        "a recycled log without an index proves no grain unwritten, even if it has the first op",
+    },
+  ]),
   ...inFile("test/crash-states/rescue-without-index.test.ts", [
     {
       name: "a rescue takes a log that was recycled for a complete one",
