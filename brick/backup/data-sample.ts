@@ -1,4 +1,4 @@
-import { blake3 } from "../blake3.ts";
+import { blake3Hex } from "../blake3.ts";
 import { isZero } from "../is-zero.ts";
 import { grainBytes } from "../sizes.ts";
 import { inParallel } from "./pack-reader.ts";
@@ -22,7 +22,7 @@ export async function sampledDataBytes(
   const found = new Set<string>();
   const readSample = async (at: number) => {
     const data = await read(Math.floor((at + ((at * goldenRatio) % 1)) * stretchGrains));
-    if (data !== null && !isZero(data)) found.add(blake3(data).toString("hex"));
+    if (data !== null && !isZero(data)) found.add(blake3Hex(data));
   };
   await inParallel([...new Array(sampleCount).keys()], readSample, readsInFlightMax);
   // Three standard deviations of the count are left out, so that chance hardly ever refuses data.
