@@ -39,7 +39,7 @@ export function connectionLimitsFor(given: {
   };
 }
 
-/** The limits of a brick with 320 MiB of memory and 4096 open files. */
+/** The limits of a brick with 400 MiB of memory and 4096 open files. */
 export const connectionLimitsDefault = connectionLimitsFor({
   memoryBytes: 88 * MiB,
   openFilesMax: 4096,
