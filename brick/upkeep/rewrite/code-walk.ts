@@ -1,10 +1,9 @@
+import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { nextCountMs } from "../gc/grain-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { CodeCounts } from "./code-counts.ts";
-import type { CodeGoal } from "./code-goal.ts";
+import { type CodeGoal, codeGoal } from "./code-goal.ts";
 import { OpAges } from "./op-ages.ts";
-
-type Requests = CodeGoal["coldAtMs"];
 
 /** The delay after a pass in which a rewrite failed. It doubles, as a lost chunk fails for good. */
 const retryMsMin = 2000;
@@ -21,15 +20,15 @@ export class CodeWalk extends ShardWalk {
   /** What the running pass has found. */
   found = nothingFound();
   /** The operators' requests to treat all data as cold that have been carried out. */
-  metRequests: Requests = new Map();
+  metRequests: CodeGoal["coldAtMs"] = new Map();
   /**
    * Records whose op is at most this are cold. It stays until a scan has found all of them coded:
    * while hosts write, each scan would otherwise find new cold data, and the job would never end.
    */
   coldOp = 0;
   #keepsColdOp = false;
-  readonly #requests: () => Requests;
-  #requestsAtBegin: Requests = new Map();
+  readonly #state: () => ClusterState;
+  #stateAtBegin: ClusterState;
   readonly #coldAfterMs: number;
   readonly #ages: OpAges;
   #begunMs = 0;
@@ -37,9 +36,10 @@ export class CodeWalk extends ShardWalk {
   #nextScanMs = 0;
   #retryMs = 0;
 
-  constructor(nowMs: number, op: number, coldAfterMs: number, requests: () => Requests) {
+  constructor(nowMs: number, op: number, coldAfterMs: number, state: () => ClusterState) {
     super();
-    this.#requests = requests;
+    this.#state = state;
+    this.#stateAtBegin = state();
     this.#coldAfterMs = coldAfterMs;
     this.#ages = new OpAges(nowMs, op, coldAfterMs);
   }
@@ -52,6 +52,13 @@ export class CodeWalk extends ShardWalk {
   noteChange(): void {
     this.#isChanged = true;
     if (!this.isRunning) this.repeatBy(this.#nextScanMs);
+  }
+
+  /** Only a change of bricks or volumes can unblock a grain, so no scan looks for it before. */
+  override isDue(nowMs: number): boolean {
+    const [now, then] = [this.#state(), this.#stateAtBegin];
+    const hasNews = now.bricks !== then.bricks || now.volumes !== then.volumes;
+    return super.isDue(nowMs) || (this.found.isBlocked && hasNews && nowMs >= this.#nextScanMs);
   }
 
   override restart(): void {
@@ -67,7 +74,7 @@ export class CodeWalk extends ShardWalk {
     this.found = nothingFound();
     if (!this.#keepsColdOp) this.coldOp = this.#ages.coldOpAt(nowMs);
     this.#begunMs = nowMs;
-    this.#requestsAtBegin = this.#requests();
+    this.#stateAtBegin = this.#state();
     this.#isChanged = false;
   }
 
@@ -80,12 +87,13 @@ export class CodeWalk extends ShardWalk {
     // The other shards go first, and scans before all rewrites, so that the counts are complete.
     this.rank = this.isRewriting ? nowMs : 0;
     if (!wasRewriting) this.counted = counts;
-    if (!this.isRewriting && !hasFailed && !isBlocked) this.metRequests = this.#requestsAtBegin;
+    if (!this.isRewriting && !hasFailed && !isBlocked)
+      this.metRequests = codeGoal(this.#stateAtBegin).coldAtMs;
     this.#nextScanMs = nextCountMs(this.#begunMs, nowMs, this.#coldAfterMs);
     if (hasFailed) this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs || retryMsMin);
     else if (!this.isRewriting) this.#retryMs = 0;
     if (wasRewriting || hasTasks) this.repeatBy(hasFailed ? nowMs + this.#retryMs : nowMs);
-    else if (isBlocked || isWarm || this.#isChanged) this.repeatBy(this.#nextScanMs);
+    else if (isWarm || this.#isChanged) this.repeatBy(this.#nextScanMs);
   }
 }
 

@@ -73,10 +73,9 @@ export class Coder {
     this.#options = { ...rewriteOptionsDefault, ...deps.options };
     this.#rewriter = new GrainRewriter(deps, "new");
     const { clock } = deps.platform;
-    const requests = () => codeGoal(deps.state()).coldAtMs;
     this.#walkOf = deps.walk.add("erasure coding", {
       newWalk: ({ metadata }) =>
-        new CodeWalk(clock.nowMs(), metadata.lastOp, this.#options.coldAfterMs, requests),
+        new CodeWalk(clock.nowMs(), metadata.lastOp, this.#options.coldAfterMs, deps.state),
       goalOf: () => this.#scanGoal(),
       mayRun: (replica, walk) =>
         isLeadConfirmed(replica) && !(walk.isRewriting && deps.isRepairing()),
