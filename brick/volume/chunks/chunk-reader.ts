@@ -76,6 +76,7 @@ export class ChunkReader {
   readonly #frames: Frame[] = [];
   /** Chunk requests queued per brick until `flush` sends them. */
   readonly #outgoing = new ByBrick<Search>();
+  #turn = 0;
   #sweep: TimerHandle | null = null;
 
   constructor(context: ChunkContext) {
@@ -173,12 +174,13 @@ export class ChunkReader {
 
   /**
    * Orders the holders: the local brick first unless its disk is busy, and slow bricks last. The
-   * key breaks ties, which spreads the load.
+   * first key of a batch breaks ties, which spreads the load and keeps neighbours in one disk read.
    */
   #sortHints(key: Buffer, holders: readonly BrickNumber[]): readonly BrickNumber[] {
     if (holders.length < 2) return holders;
     const nowMs = this.#context.platform.clock.nowMs();
-    const turn = key[0]! % holders.length;
+    if (this.#outgoing.isEmpty) this.#turn = key[0]!;
+    const turn = this.#turn % holders.length;
     const turned = [...holders.slice(turn), ...holders.slice(0, turn)];
     return turned.sort((a, b) => this.#rank(a, nowMs) - this.#rank(b, nowMs));
   }

@@ -24,6 +24,7 @@ import {
   writePlacement,
 } from "../../cluster/placement/placement.ts";
 import { copiesNeeded, missingPin, writingCount } from "../../cluster/placement/redundancy.ts";
+import { runSlots, slotBytes } from "../../log/slot-table.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
@@ -97,6 +98,8 @@ class Storing {
   readonly volume: () => Copies;
   /** Whether the local brick should take a copy, regardless of the key's placement. */
   readonly withLocalCopy: boolean;
+  /** The key that places the chunk, if it is a part of a run; see `runKeyOf`. */
+  runKey: Buffer | null = null;
   readonly done: (outcome: StoreOutcome) => void;
   readonly stored: BrickNumber[] = [];
   /** Those of `stored` that did not have the chunk before. */
@@ -194,6 +197,7 @@ export class ChunkWriter {
       volume,
       done,
     );
+    storing.runKey = runKeyOf(chunk, this.#active.at(-1));
     storing.activeAt = this.#active.length;
     this.#active.push(storing);
     this.#window.enter(
@@ -316,7 +320,7 @@ export class ChunkWriter {
 
   /** The bricks that may take the chunk, the best first. */
   #orderOf(storing: Storing): readonly BrickNumber[] {
-    const order = this.#placementOf(storing).orderNear(storing.key);
+    const order = this.#placementOf(storing).orderNear(storing.runKey ?? storing.key);
     const preferred = storing.preferred?.filter((brick) => order.includes(brick));
     return preferred === undefined ? order : [...new Set([...preferred, ...order])];
   }
@@ -531,6 +535,13 @@ export class ChunkWriter {
       if (mustAdvance) this.#advance(storing);
     }
   }
+}
+
+/** The chunks of an aligned MiB follow its first one, so that one disk read gets them all. */
+function runKeyOf({ key, origin, lengthBytes }: ChunkToStore, before?: Storing): Buffer | null {
+  if (lengthBytes < slotBytes) return null;
+  if (origin.grain % runSlots === 0) return key;
+  return before?.origin.grain === origin.grain - 1 ? before.runKey : null;
 }
 
 function singleStatus(reply: CallReply): PutStatus[] | null {
