@@ -17,8 +17,8 @@ import { MiB } from "../sizes.ts";
  * write chunks from where they were received.
  */
 
-/** Buffers shorter than this share their memory with others, so they cannot be pooled here. */
-export const lentBytesMin = 64 * 1024;
+/** Shorter buffers are left to V8. With 64 KiB, scattered reads piled up 100 MiB of them. */
+export const lentBytesMin = 16 * 1024;
 
 /** Direct I/O needs offsets, lengths and memory addresses that are multiples of this. */
 export const pageBytes = 4096;

@@ -1,4 +1,4 @@
-import { MiB } from "../../brick/sizes.ts";
+import { memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
 import {
   connectionsMax,
   hostShareMax,
@@ -39,8 +39,8 @@ export function connectionLimitsFor(given: {
   };
 }
 
-/** The limits of a brick with 400 MiB of memory and 4096 open files. */
+/** The limits of a brick with the default memory budget and 4096 open files. */
 export const connectionLimitsDefault = connectionLimitsFor({
-  memoryBytes: 88 * MiB,
+  memoryBytes: memoryPartsDefault.connectionBytes,
   openFilesMax: 4096,
 });

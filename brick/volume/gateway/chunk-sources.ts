@@ -1,7 +1,7 @@
 import { slicesPart, wholePart } from "../../chunk/chunk-cache.ts";
 import { hashSliceBytes } from "../../chunk/outboard.ts";
 import { isAsWritten, plainKeyOf } from "../../map/table/grain.ts";
-import { giveBack, isLent, isWhole, LentMemory } from "../../memory/lent-memory.ts";
+import { giveBack, isLent, LentMemory } from "../../memory/lent-memory.ts";
 import type { FetchOutcome } from "../chunks/fetch-outcome.ts";
 import type { SlicesWanted } from "../chunks/slice-plan.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
@@ -65,7 +65,7 @@ export class ChunkSources {
         this.#askHolders(part, index, round);
         continue;
       }
-      const memory = memoryOf(bytes, part);
+      const memory = memoryOf(bytes);
       this.#fetched(part, index, { ok: true, bytes, memory });
       memory?.release();
     }
@@ -78,7 +78,7 @@ export class ChunkSources {
     const lengthBytes = slices === null ? undefined : slices.count * hashSliceBytes;
     const bytes = this.#attached.chunks.get(key, wholePart, fromBytes, lengthBytes);
     if (bytes === undefined) return false;
-    this.#deliver(part, index, bytes, fromBytes, memoryOf(bytes, part));
+    this.#deliver(part, index, bytes, fromBytes, memoryOf(bytes));
     return true;
   }
 
@@ -159,9 +159,8 @@ export class ChunkSources {
   }
 }
 
-/** A scattered part reads so much that it frees shorter chunks at once too. */
-function memoryOf(bytes: Buffer, { isScattered }: Part): LentMemory | null {
-  if (!(isScattered ? isWhole(bytes) : isLent(bytes))) return null;
+function memoryOf(bytes: Buffer): LentMemory | null {
+  if (!isLent(bytes)) return null;
   const memory = new LentMemory();
   memory.add(() => giveBack(bytes));
   return memory;
