@@ -65,8 +65,6 @@ export class ChunkCache {
   #used = new Uint8Array(entriesMin);
   /** Fingerprints of keys seen only once. Null until the cache has been full. */
   #firstVisits: Uint32Array | null = null;
-  hits = 0;
-  misses = 0;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -93,11 +91,7 @@ export class ChunkCache {
     lengthBytes = Number.POSITIVE_INFINITY,
   ): Buffer | undefined {
     const entry = this.#find(key, part, hashOf(key, part));
-    if (entry === noEntry) {
-      this.misses += 1;
-      return undefined;
-    }
-    this.hits += 1;
+    if (entry === noEntry) return undefined;
     this.#used[entry] = 1;
     const bytes = this.#bytesOf(entry).subarray(fromBytes, fromBytes + lengthBytes);
     const copy = allocateForRead(bytes.length);

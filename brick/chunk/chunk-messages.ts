@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import { joined, PartsCursor } from "../memory/parts.ts";
+import { joined, PartsCursor, totalBytes } from "../memory/parts.ts";
 import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
 import { message } from "../rpc/message.ts";
@@ -70,11 +70,9 @@ export function encodeChunkPut(
 ): Buffer[] {
   assert(key.length === chunkKeyBytes);
   const parts = Buffer.isBuffer(bytes) ? [bytes] : bytes;
-  let lengthBytes = 0;
-  for (const part of parts) lengthBytes += part.length;
   const header = pooledZeros(putHeaderBytes);
   header[0] = version;
-  let at = header.writeUInt32BE(lengthBytes, 4);
+  let at = header.writeUInt32BE(totalBytes(parts), 4);
   at += key.copy(header, at);
   at = writeUint64(header, origin.branch, at);
   at = writeUint64(header, origin.grain, at);

@@ -14,7 +14,6 @@ const unreadable = Buffer.alloc(batchAlignBytes, 0xff);
  */
 export class SegmentReader {
   readonly sizeBytes: number;
-  unreadablePages = 0;
   readonly #file: DiskFile;
   readonly #reuses: boolean;
   #window: Buffer = nothing;
@@ -61,7 +60,6 @@ export class SegmentReader {
         pages.push(await this.#file.read(offsetBytes + at, length));
       } catch (error) {
         if (!isReadFailure(error)) throw error;
-        this.unreadablePages += 1;
         pages.push(unreadable.subarray(0, length));
       }
     }

@@ -59,3 +59,26 @@ export function totalBytes(bytes: Buffer | readonly Buffer[]): number {
 export function joined(parts: readonly Buffer[]): Buffer {
   return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
 }
+
+/** The first offset at which `buffers` differ from `data` (cycled, starting at `from`), or null. */
+export function firstDifference(
+  buffers: readonly Buffer[],
+  data: Buffer,
+  from: number,
+): number | null {
+  let compared = 0;
+  for (const buffer of buffers) {
+    for (let at = 0; at < buffer.length; ) {
+      const start = (from + compared) % data.length;
+      const length = Math.min(buffer.length - at, data.length - start);
+      if (buffer.compare(data, start, start + length, at, at + length) !== 0) {
+        let same = 0;
+        while (buffer[at + same] === data[start + same]) same += 1;
+        return compared + same;
+      }
+      at += length;
+      compared += length;
+    }
+  }
+  return null;
+}

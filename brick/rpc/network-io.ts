@@ -61,7 +61,6 @@ export interface NetworkOptions extends HandshakeIdentity {
 export interface NetworkStats {
   sentMessages: number;
   sentBytes: number;
-  receivedMessages: number;
   receivedBytes: number;
   /** Messages not sent: unknown peer, no connection, or a full queue. */
   droppedMessages: number;
@@ -113,7 +112,6 @@ class TcpNetwork implements RealNetwork {
   readonly stats: NetworkStats = {
     sentMessages: 0,
     sentBytes: 0,
-    receivedMessages: 0,
     receivedBytes: 0,
     droppedMessages: 0,
     droppedBytes: 0,
@@ -420,7 +418,6 @@ class TcpNetwork implements RealNetwork {
     authenticated: (connection: Connection) => this.#noteAuthenticated(connection),
     message: (connection: Connection, message: Message) => {
       if (connection.isInquiry) return this.#answerInquiry(connection, message);
-      this.stats.receivedMessages += 1;
       this.stats.receivedBytes += frameHeaderBytes + message.body[0]!.length;
       this.#receiver?.(connection.peer, message);
     },

@@ -79,19 +79,9 @@ export class Checkpoints {
 
   /** Call after a commit. A due checkpoint begins in a later turn of the event loop. */
   checkDueSoon(): void {
-    this.#noteIfDue();
+    if (!this.#isInProgress && !this.#isEnding && this.#isDue()) this.#isRequested = true;
     if (this.#isRequested && !this.#isInProgress)
       this.#deps.clock.soon(() => this.beginPostponed());
-  }
-
-  /** Begins a checkpoint if one is due. Call it after each step of a GC sweep. */
-  checkDue(): void {
-    this.#noteIfDue();
-    this.beginPostponed();
-  }
-
-  #noteIfDue(): void {
-    if (!this.#isInProgress && !this.#isEnding && this.#isDue()) this.#isRequested = true;
   }
 
   /** Resolves when no checkpoint is in progress. */

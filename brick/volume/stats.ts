@@ -18,7 +18,6 @@ export class VolumeStats {
   unmaps = 0;
   unmapBytes = 0;
   copies = 0;
-  copyBytes = 0;
   /** Commands that ended with a fault. */
   faults = 0;
   /** Counts map operations that committed with fewer copies than the volume requires. */
@@ -29,17 +28,11 @@ export class VolumeStats {
   piecesZero = 0;
   /** Counts grain writes of copy commands that only referenced an existing chunk. */
   piecesReferenced = 0;
-  /** Counts the grains written by atomic writes that span several grains. */
-  piecesGrouped = 0;
-  /** Counts chunk copies that needed no space because the target brick already had the chunk. */
-  deduplicatedCopies = 0;
-  deduplicatedBytes = 0;
   readHedges = 0;
   writeHedges = 0;
   /** Counts reads that found a chunk missing or damaged on a brick that the map lists for it. */
   missingCopyReads = 0;
   damagedCopyReads = 0;
-  mapResends = 0;
   lookups = 0;
   forwarded = 0;
   /** The commands that waited for a limit, the sum of their waits, and those that got BUSY. */
@@ -82,7 +75,6 @@ export class VolumeStats {
       this.unmapBytes += lengthBytes;
     } else {
       this.copies += 1;
-      this.copyBytes += lengthBytes;
     }
   }
 }

@@ -1,3 +1,4 @@
+import { totalBytes } from "../memory/parts.ts";
 import { atomicBytesMax, compareBytesMax, copyBytesMax, orBytesMax } from "./limits.ts";
 import type { CopySource, VolumeAllocation, VolumeDone, VolumeRead } from "./volume.ts";
 
@@ -94,14 +95,14 @@ export abstract class VolumeCommands<Caller> {
 
 /** The length of the command's range, in bytes. */
 export function commandBytes(command: VolumeCommand): number {
-  return "data" in command ? lengthOf(command.data) : command.lengthBytes;
+  return "data" in command ? totalBytes(command.data) : command.lengthBytes;
 }
 
 /** Whether the command exceeds its size limit, or its compare and write lengths differ. */
 export function isTooLong(command: VolumeCommand, lengthBytes: number): boolean {
   switch (command.type) {
     case "compareAndWrite":
-      return lengthOf(command.compare) !== lengthBytes || lengthBytes > compareBytesMax;
+      return totalBytes(command.compare) !== lengthBytes || lengthBytes > compareBytesMax;
     case "writeAtomic":
       return lengthBytes > atomicBytesMax;
     case "orWrite":
@@ -111,10 +112,4 @@ export function isTooLong(command: VolumeCommand, lengthBytes: number): boolean 
     default:
       return false;
   }
-}
-
-function lengthOf(buffers: readonly Buffer[]): number {
-  let lengthBytes = 0;
-  for (const buffer of buffers) lengthBytes += buffer.length;
-  return lengthBytes;
 }

@@ -1,6 +1,7 @@
+import { readUint64 } from "../../brick/memory/uint64.ts";
 import { atomicBlocksMax, compareAndWriteBlocksMax, orStepBytesMax } from "../wire/limits.ts";
-import { writeDataBytes, writeRangeSense, writeSense } from "./block-commands.ts";
-import { type BlockRange, blockBytes, blockRange, uint64 } from "./cdb.ts";
+import { writeRangeSense, writeSense } from "./block-commands.ts";
+import { type BlockRange, blockBytes, blockRange } from "./cdb.ts";
 import {
   faultResult,
   good,
@@ -46,8 +47,6 @@ export async function compareAndWrite(command: ScsiCommand): Promise<ScsiResult>
   return reply.ok ? good : faultResult(reply.fault);
 }
 
-export const orWriteDataBytes = writeDataBytes;
-
 /** ORWRITE is atomic for each block, but not for the whole range (SBC-4 §5.17). */
 export async function orWrite(command: ScsiCommand): Promise<ScsiResult> {
   const { unit, cdb, volumeTask: task } = command;
@@ -68,7 +67,7 @@ export async function orWrite(command: ScsiCommand): Promise<ScsiResult> {
 
 /** Decodes the CDB of WRITE ATOMIC(16). Bytes from 2: lba[8] atomic-boundary[2] length[2]. */
 function atomicRange(cdb: Buffer): BlockRange {
-  return { lba: uint64(cdb, 2), blocks: cdb.readUInt16BE(12) };
+  return { lba: readUint64(cdb, 2), blocks: cdb.readUInt16BE(12) };
 }
 
 function writeAtomicSense(unit: LogicalUnit, cdb: Buffer): Sense | null {

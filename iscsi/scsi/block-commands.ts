@@ -1,3 +1,4 @@
+import { firstDifference } from "../../brick/memory/parts.ts";
 import type { Volume, VolumeTask } from "../../brick/volume/volume.ts";
 import { stepBytesMax, transferBytesMax } from "../wire/limits.ts";
 import { type BlockRange, blockBytes, blockRange } from "./cdb.ts";
@@ -178,37 +179,11 @@ async function compareRange(
   return good;
 }
 
-/** The first offset at which `buffers` differ from `data` (cycled, starting at `from`), or null. */
-export function firstDifference(
-  buffers: readonly Buffer[],
-  data: Buffer,
-  from: number,
-): number | null {
-  let compared = 0;
-  for (const buffer of buffers) {
-    for (let at = 0; at < buffer.length; ) {
-      const start = (from + compared) % data.length;
-      const length = Math.min(buffer.length - at, data.length - start);
-      if (buffer.compare(data, start, start + length, at, at + length) !== 0) {
-        let same = 0;
-        while (buffer[at + same] === data[start + same]) same += 1;
-        return compared + same;
-      }
-      at += length;
-      compared += length;
-    }
-  }
-  return null;
-}
-
-/** PRE-FETCH is a hint: the range is validated, but nothing is read. */
-export function prefetch(command: ScsiCommand): ScsiResult {
-  const wrong = pastEnd(command.unit, blockRange(command.cdb));
-  return wrong ? refused(sense.lbaOutOfRange) : good;
-}
-
-/** Writes are durable before they are answered, so there is nothing to synchronize. */
-export function synchronizeCache(command: ScsiCommand): ScsiResult {
+/**
+ * PRE-FETCH and SYNCHRONIZE CACHE only validate their range. PRE-FETCH is a hint, so nothing is
+ * read. Writes are durable before they are answered, so there is nothing to synchronize.
+ */
+export function validateRange(command: ScsiCommand): ScsiResult {
   const wrong = pastEnd(command.unit, blockRange(command.cdb));
   return wrong ? refused(sense.lbaOutOfRange) : good;
 }

@@ -1,3 +1,5 @@
+import { readUint64 } from "../../brick/memory/uint64.ts";
+
 /** Fields of command descriptor blocks (SPC-5 §4.2, SBC-4 §5). */
 
 export const blockBytes = 512;
@@ -22,15 +24,6 @@ export function blockRange(cdb: Buffer): BlockRange {
     case 5:
       return { lba: cdb.readUInt32BE(2), blocks: cdb.readUInt32BE(6) };
     default:
-      return { lba: uint64(cdb, 2), blocks: cdb.readUInt32BE(10) };
+      return { lba: readUint64(cdb, 2), blocks: cdb.readUInt32BE(10) };
   }
-}
-
-export function uint64(bytes: Buffer, at: number): number {
-  return bytes.readUInt32BE(at) * 2 ** 32 + bytes.readUInt32BE(at + 4);
-}
-
-export function writeUint64(bytes: Buffer, value: number, at: number): void {
-  bytes.writeUInt32BE(Math.floor(value / 2 ** 32), at);
-  bytes.writeUInt32BE(value >>> 0, at + 4);
 }

@@ -3,14 +3,12 @@ import {
   compareAndWrite,
   compareAndWriteDataBytes,
   orWrite,
-  orWriteDataBytes,
   writeAtomic,
   writeAtomicDataBytes,
 } from "./atomic-commands.ts";
 import {
-  prefetch,
   read,
-  synchronizeCache,
+  validateRange,
   verify,
   verifyDataBytes,
   write,
@@ -78,7 +76,7 @@ const writesSame = {
   worksInSteps: true,
 } as const;
 const reservesOut = { run: reserveOut, dataOutBytes: reserveOutDataBytes, forReaders: false };
-const synchronizes = { run: synchronizeCache, forReaders: true };
+const synchronizes = { run: validateRange, forReaders: true };
 const whileSanitizing = { whileSanitizing: "always" } as const;
 const afterFailedSanitize = { strict: true, whileSanitizing: "failed" } as const;
 /** Flags for commands that run despite a pending unit attention or a sanitize. */
@@ -124,7 +122,7 @@ export const commandRows: readonly CommandRow[] = [
   row("WRITE(10)", "2a18ffffffff1fffff00", "write", writes),
   row("WRITE AND VERIFY(10)", "2e12ffffffff1fffff00", "write", writesAndVerifies),
   row("VERIFY(10)", "2f16ffffffff1fffff00", "read", verifies),
-  row("PRE-FETCH(10)", "3402ffffffff1fffff00", "read", { run: prefetch }),
+  row("PRE-FETCH(10)", "3402ffffffff1fffff00", "read", { run: validateRange }),
   row("SYNCHRONIZE CACHE(10)", "3502ffffffff1fffff00", "write", synchronizes),
   row("READ DEFECT DATA(10)", "37001f00000000ffff00", "read", { run: readDefectData10 }),
   row("WRITE SAME(10)", "4108ffffffff1fffff00", "write", writesSame),
@@ -194,12 +192,12 @@ export const commandRows: readonly CommandRow[] = [
   row("WRITE(16)", "8a18ffffffffffffffffffffffff1f00", "write", writes),
   row("ORWRITE", "8b18ffffffffffffffffffffffff1f00", "write", {
     run: orWrite,
-    dataOutBytes: orWriteDataBytes,
+    dataOutBytes: writeDataBytes,
     worksInSteps: true,
   }),
   row("WRITE AND VERIFY(16)", "8e12ffffffffffffffffffffffff1f00", "write", writesAndVerifies),
   row("VERIFY(16)", "8f16ffffffffffffffffffffffff1f00", "read", verifies),
-  row("PRE-FETCH(16)", "9002ffffffffffffffffffffffff1f00", "read", { run: prefetch }),
+  row("PRE-FETCH(16)", "9002ffffffffffffffffffffffff1f00", "read", { run: validateRange }),
   row("SYNCHRONIZE CACHE(16)", "9102ffffffffffffffffffffffff1f00", "write", synchronizes),
   row("WRITE SAME(16)", "9309ffffffffffffffffffffffff1f00", "write", writesSame),
   row("WRITE ATOMIC(16)", "9c18ffffffffffffffff0000ffff1f00", "write", {

@@ -1,5 +1,6 @@
+import { readUint64 } from "../../brick/memory/uint64.ts";
 import { copyListBytesMax, copySegmentsMax, copyTargetsMax } from "../wire/limits.ts";
-import { blockBytes, uint64 } from "./cdb.ts";
+import { blockBytes } from "./cdb.ts";
 import { copyDescriptor } from "./copy-capabilities.ts";
 import { invalidFieldInParameters, type Sense, sense } from "./sense.ts";
 
@@ -106,8 +107,8 @@ function decodeSegments(bytes: Buffer, start: number, end: number): CopySegment[
       source: bytes.readUInt16BE(at + 4),
       destination: bytes.readUInt16BE(at + 6),
       blocks: bytes.readUInt16BE(at + 10),
-      sourceLba: uint64(bytes, at + 12),
-      destinationLba: uint64(bytes, at + 20),
+      sourceLba: readUint64(bytes, at + 12),
+      destinationLba: readUint64(bytes, at + 20),
     });
   }
   return segments;

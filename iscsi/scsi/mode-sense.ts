@@ -1,4 +1,5 @@
-import { blockBytes, writeUint64 } from "./cdb.ts";
+import { writeUint64 } from "../../brick/memory/uint64.ts";
+import { blockBytes } from "./cdb.ts";
 import { parameterData, refused, type ScsiCommand, type ScsiResult } from "./command.ts";
 import { isWriteProtected, type LogicalUnit, unitBlocks } from "./logical-unit.ts";
 import { changeableBody, defaultBody, type ModePage, modePages, withHead } from "./mode-pages.ts";

@@ -1,3 +1,4 @@
+import { readUint64, writeUint64 } from "../../brick/memory/uint64.ts";
 import type { AllocationRun, VolumeDone, VolumeTask } from "../../brick/volume/volume.ts";
 import {
   allocationBytesMax,
@@ -9,7 +10,7 @@ import {
   writeSameBlocksMax,
 } from "../wire/limits.ts";
 import { pastEnd, shortDataResult } from "./block-commands.ts";
-import { type BlockRange, blockBytes, blockRange, uint64, writeUint64 } from "./cdb.ts";
+import { type BlockRange, blockBytes, blockRange } from "./cdb.ts";
 import {
   faultResult,
   good,
@@ -65,7 +66,7 @@ function decodeUnmapList(list: Buffer, unit: LogicalUnit): UnmapList {
   let totalBlocks = 0;
   for (let index = 0; index < count; index += 1) {
     const at = 8 + index * descriptorBytes;
-    const range = { lba: uint64(list, at), blocks: list.readUInt32BE(at + 8) };
+    const range = { lba: readUint64(list, at), blocks: list.readUInt32BE(at + 8) };
     // SBC-4 §5.37.2: an empty range is valid, even past the end of the unit.
     if (range.blocks > 0 && pastEnd(unit, range)) return { ok: false, sense: sense.lbaOutOfRange };
     totalBlocks += range.blocks;
@@ -152,7 +153,7 @@ async function inSteps(
  */
 export async function getLbaStatus(command: ScsiCommand): Promise<ScsiResult> {
   const { unit, cdb, volumeTask: task } = command;
-  const startLba = uint64(cdb, 2);
+  const startLba = readUint64(cdb, 2);
   const allocationLength = cdb.readUInt32BE(10);
   const endBlock = unitBlocks(unit);
   if (startLba >= endBlock) return refused(sense.lbaOutOfRange);

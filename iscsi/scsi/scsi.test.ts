@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { firstDifference } from "../../brick/memory/parts.ts";
 import type { VolumeFault } from "../../brick/volume/volume.ts";
 import {
   type CommandOutcome,
@@ -9,7 +10,6 @@ import {
   testPortalGroup,
 } from "../testing/initiator.ts";
 import { MemoryVolume, memoryDirectory, wwnOf } from "../testing/memory-volume.ts";
-import { firstDifference } from "./block-commands.ts";
 import { blockRange } from "./cdb.ts";
 import { commandRows } from "./command-table.ts";
 import { encodeSense, invalidFieldInCdb, miscompare, sense } from "./sense.ts";

@@ -1,4 +1,5 @@
-import { blockBytes, writeUint64 } from "./cdb.ts";
+import { writeUint64 } from "../../brick/memory/uint64.ts";
+import { blockBytes } from "./cdb.ts";
 import {
   type CommandRow,
   good,

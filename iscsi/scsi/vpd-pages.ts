@@ -1,3 +1,4 @@
+import { writeUint64 } from "../../brick/memory/uint64.ts";
 import {
   atomicBlocksMax,
   compareAndWriteBlocksMax,
@@ -6,7 +7,7 @@ import {
   unmapDescriptorsMax,
   writeSameBlocksMax,
 } from "../wire/limits.ts";
-import { blockBytes, writeUint64 } from "./cdb.ts";
+import { blockBytes } from "./cdb.ts";
 import { thirdPartyCopy } from "./copy-capabilities.ts";
 import { deviceIdentification, scsiPorts } from "./identification.ts";
 import type { LogicalUnit } from "./logical-unit.ts";

@@ -176,10 +176,6 @@ export class ChunkWriter {
     this.#context = context;
   }
 
-  get activeCount(): number {
-    return this.#active.length;
-  }
-
   /** Whether this brick is asked to keep a copy of new chunks now. */
   get wantsLocalCopy(): boolean {
     return this.#localCopyPolicy.isWanted;
@@ -464,13 +460,10 @@ export class ChunkWriter {
     if (status === putStatus.stored || status === putStatus.deduplicated) {
       storing.asked.splice(storing.asked.indexOf(asked), 1);
       storing.stored.push(asked.brick);
-      const { self, stats } = this.#context;
+      const { self } = this.#context;
       const isDuplicate = status === putStatus.deduplicated;
       if (asked.brick !== self) this.#localCopyPolicy.recordRemoteCopy(isDuplicate);
-      if (isDuplicate) {
-        stats.deduplicatedCopies += 1;
-        stats.deduplicatedBytes += storing.lengthBytes;
-      } else storing.written.push(asked.brick);
+      if (!isDuplicate) storing.written.push(asked.brick);
     } else if (status === putStatus.bad && !asked.alone) {
       asked.alone = true;
       this.#queue({ storing, asked });

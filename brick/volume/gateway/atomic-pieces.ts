@@ -1,3 +1,4 @@
+import { firstDifference, joined } from "../../memory/parts.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
 import type { Abandonable, Reads } from "./gateway-reads.ts";
@@ -53,7 +54,7 @@ export function compareThenWrite(
   data: readonly Buffer[],
 ): AtomicDecision {
   return (found) => {
-    const offsetBytes = firstDifference(found, compare);
+    const offsetBytes = firstDifference(found, joined(compare), 0);
     if (offsetBytes === null) return { ok: true, data };
     return { ok: false, fault: { code: "miscompare", offsetBytes } };
   };
@@ -72,33 +73,4 @@ export function setBits(data: readonly Buffer[]): AtomicDecision {
     }
     return { ok: true, data: [result] };
   };
-}
-
-/** The first byte that differs in two equally long lists of buffers; null when none does. */
-export function firstDifference(a: readonly Buffer[], b: readonly Buffer[]): number | null {
-  let at = 0;
-  let index = 0;
-  let inside = 0;
-  for (const left of a) {
-    for (let from = 0; from < left.length; ) {
-      const right = b[index]!;
-      const count = Math.min(left.length - from, right.length - inside);
-      if (left.compare(right, inside, inside + count, from, from + count) !== 0) {
-        while (left[from] === right[inside]) {
-          from += 1;
-          inside += 1;
-          at += 1;
-        }
-        return at;
-      }
-      from += count;
-      inside += count;
-      at += count;
-      if (inside === right.length) {
-        index += 1;
-        inside = 0;
-      }
-    }
-  }
-  return null;
 }

@@ -11,7 +11,7 @@ import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import { KiB } from "../../sizes.ts";
 import { atomicBytesMax, compareBytesMax, orBytesMax } from "../limits.ts";
 import { type VolumeDone, VolumeTask } from "../volume.ts";
-import { firstDifference } from "./atomic-pieces.ts";
+import { compareThenWrite } from "./atomic-pieces.ts";
 
 const noCache = { chunkCacheBytes: 0, mapCacheGrainsMax: 5, mapCacheCellsMax: 300 };
 const sector = 512;
@@ -43,14 +43,16 @@ async function countUp(bench: Bench, times: number, offsetBytes: number): Promis
   return tries;
 }
 
-test("firstDifference finds the same offset however the buffers are split", () => {
+test("a miscompare has the same offset however the buffers are split", () => {
   const cuts = fc.array(fc.nat(40), { maxLength: 4 });
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), cuts, cuts, fc.nat(60), (bytes, a, b, at) => {
       const other = Buffer.from(bytes);
       if (at < other.length) other[at]! ^= 1;
-      const expected = at < other.length ? at : null;
-      assert.equal(firstDifference(cutAt(Buffer.from(bytes), a), cutAt(other, b)), expected);
+      const fault = { code: "miscompare", offsetBytes: at };
+      const expected = at < other.length ? { ok: false, fault } : { ok: true, data: [] };
+      const decide = compareThenWrite(cutAt(other, b), []);
+      assert.deepEqual(decide(cutAt(Buffer.from(bytes), a)), expected);
     }),
   );
 });

@@ -9,7 +9,7 @@ import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import { grainBytes, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { VolumeFault } from "../volume.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
-import type { CopyLookup } from "./copy-pieces.ts";
+import type { CopyLookup, SourceRequest } from "./copy-pieces.ts";
 import { type Operation, unavailable } from "./operation.ts";
 import { showsBackup } from "./restoring.ts";
 import { Lookup, ShardLink, type ShardLinkDeps } from "./shard-link.ts";
@@ -35,12 +35,8 @@ export class OwnLookup implements CopyLookup {
     return this.#attached.state();
   }
 
-  lookUp(
-    firstGrain: number,
-    grainCount: number,
-    wanted: () => boolean,
-    done: (reply: MapLookupReply | null) => void,
-  ): void {
+  lookUp(request: SourceRequest): void {
+    const { firstGrain, grainCount, wanted, done } = request;
     const { restoring } = this.#attached;
     const isUnrestored = (grain: number) => restoring?.isHere(grain) === false;
     const grains = Array.from({ length: grainCount }, (_, at) => firstGrain + at);
@@ -59,7 +55,7 @@ export class OwnLookup implements CopyLookup {
       let waiting = lacking.length;
       const arrived = () => {
         waiting -= 1;
-        if (waiting === 0 && wanted()) this.lookUp(firstGrain, grainCount, wanted, done);
+        if (waiting === 0 && wanted()) this.lookUp(request);
       };
       for (const grain of lacking) restoring!.bring(grain, wanted, arrived);
     };
@@ -112,19 +108,15 @@ export class ForeignLookup implements CopyLookup {
     return this.#attached.state();
   }
 
-  lookUp(
-    firstGrain: number,
-    grainCount: number,
-    wanted: () => boolean,
-    done: (reply: MapLookupReply | null) => void,
-  ): void {
+  lookUp(request: SourceRequest): void {
+    const { firstGrain, grainCount, wanted } = request;
     const { uuid } = this.#volume;
     const volume = volumeByUuid(this.#attached.state(), uuid);
     this.#newest = volume ?? this.#newest;
     if (this.#newest.isNew) {
       // The source may have been written in other shards since. A read waits for a newer state.
       const again = () => {
-        if (!this.#ended && wanted()) this.lookUp(firstGrain, grainCount, wanted, done);
+        if (!this.#ended && wanted()) this.lookUp(request);
       };
       const { clock } = this.#attached.platform;
       void this.#attached
@@ -133,26 +125,22 @@ export class ForeignLookup implements CopyLookup {
       return;
     }
     if (volume?.restore === undefined) {
-      this.#ask(firstGrain, grainCount, wanted, done);
+      this.#ask(request);
       return;
     }
     // The source is being restored: a read makes its gateway fetch the range from the backup.
     const offsetBytes = firstGrain * grainBytes;
     const lengthBytes = Math.min(grainCount * grainBytes, volume.sizeBytes - offsetBytes);
     void this.#attached.readElsewhere(uuid, offsetBytes, lengthBytes).then((read) => {
-      if (read.ok) this.#ask(firstGrain, grainCount, wanted, done);
-      else if (!this.#ended && wanted()) this.lookUp(firstGrain, grainCount, wanted, done);
+      if (read.ok) this.#ask(request);
+      else if (!this.#ended && wanted()) this.lookUp(request);
     });
   }
 
-  #ask(
-    firstGrain: number,
-    grainCount: number,
-    wanted: () => boolean,
-    done: (reply: MapLookupReply | null) => void,
-  ): void {
+  #ask(request: SourceRequest): void {
+    const { firstGrain, grainCount, wanted, done } = request;
     if (this.#ended || !wanted()) return;
-    const again = () => this.lookUp(firstGrain, grainCount, wanted, done);
+    const again = () => this.lookUp(request);
     const answered = (reply: MapLookupReply | null) => {
       if (this.#ended || !wanted()) return;
       if (reply !== null && !this.#isBehindOpenCut(reply.generation)) done(reply);

@@ -7,10 +7,13 @@ import type { VolumeFault } from "../volume.ts";
 import type { CopyCarrier } from "./copy-carrier.ts";
 import { overlaps } from "./copy-carrier.ts";
 import type { PieceSource } from "./piece-source.ts";
+import type { Lookup } from "./shard-link.ts";
 import { splitReference, splitUnmap } from "./split.ts";
 
 /** The most grains that a copy handles in one step. All are looked up before any is written. */
 const stepGrainsMax = 64;
+
+export type SourceRequest = Pick<Lookup, "firstGrain" | "grainCount" | "wanted" | "done">;
 
 /** Looks up the extents of a copy's source at the primaries of its shards. */
 export interface CopyLookup {
@@ -19,12 +22,7 @@ export interface CopyLookup {
   /** The present cluster state. Later look-ups are answered only by primaries that know it. */
   state(): ClusterState;
   /** Looks up consecutive grains of one shard. The reply may cover only a prefix of them. */
-  lookUp(
-    firstGrain: number,
-    grainCount: number,
-    wanted: () => boolean,
-    done: (reply: MapLookupReply | null) => void,
-  ): void;
+  lookUp(request: SourceRequest): void;
   end(): void;
 }
 
@@ -108,7 +106,7 @@ export class CopyPieces implements PieceSource {
     const knownState = this.#lookup.state();
     const wanted = () => !this.#abandoned;
     const look = (grain: number): void => {
-      this.#lookup.lookUp(grain, endGrain - grain, wanted, (reply) => {
+      const done = (reply: MapLookupReply | null) => {
         if (this.#abandoned) return;
         // No reply: the command's deadline or the end of the attachment will fail the copy.
         if (reply === null) return;
@@ -122,7 +120,8 @@ export class CopyPieces implements PieceSource {
           const again = () => this.#lookUpStep(part, ready, failed);
           this.#carrier.carry({ fromBytes, toBytes, lengthBytes, found }, { ready, again, failed });
         }
-      });
+      };
+      this.#lookup.lookUp({ firstGrain: grain, grainCount: endGrain - grain, wanted, done });
     };
     look(firstGrain);
   }

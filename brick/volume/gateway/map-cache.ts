@@ -52,8 +52,6 @@ export class MapCache {
   #freeHead = 0;
   #fills: MapFill[] = [];
   readonly #empty = new EmptyRanges();
-  hits = 0;
-  misses = 0;
 
   constructor(options: { grainsMax: number; cellsMax: number }) {
     assert(options.grainsMax >= 1 && options.cellsMax >= 2 * sectorsPerGrain);
@@ -76,15 +74,7 @@ export class MapCache {
   /** The cached extents that overlap [firstSector, endSector), unclipped. Undefined on a miss. */
   lookup(grain: number, firstSector: number, endSector: number): readonly Extent[] | undefined {
     const slot = this.#slotOf(grain);
-    if (slot < 0) {
-      if (this.#empty.endOf(grain) > grain) {
-        this.hits += 1;
-        return noExtents;
-      }
-      this.misses += 1;
-      return undefined;
-    }
-    this.hits += 1;
+    if (slot < 0) return this.#empty.endOf(grain) > grain ? noExtents : undefined;
     this.#used[slot] = 1;
     let extents: Extent[] | null = null;
     for (let cell = this.#heads[slot]!; cell !== 0; cell = this.#next(cell)) {

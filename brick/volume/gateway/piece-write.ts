@@ -84,7 +84,6 @@ export class PieceWrite {
     const { piece } = this;
     const { stats, options } = this.#command.attached;
     if (piece.group !== undefined) {
-      stats.piecesGrouped += piece.group.length;
       this.#storeGroup(piece.group);
       return;
     }

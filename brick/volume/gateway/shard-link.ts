@@ -335,7 +335,6 @@ export class ShardLink {
 
   #again(operation: MapOperation): void {
     if (this.#ended || operation.state === "settled") return;
-    this.#deps.stats.mapResends += 1;
     if (operation.state === "sent") this.#sendWrite(operation);
     else this.#sendCancel(operation);
   }
