@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { CodeWalk } from "./code-walk.ts";
+
+const empty = { bricks: {}, volumes: {}, deleted: {} } as ClusterState;
 
 /** Runs a scan that finds work and the pass that does it. Returns the pause before the next. */
 function pauseAfterPass(walk: CodeWalk, hasFailed: boolean): number {
@@ -15,7 +18,7 @@ function pauseAfterPass(walk: CodeWalk, hasFailed: boolean): number {
 }
 
 test("a grain that keeps failing is retried ever less often, until a pass succeeds", () => {
-  const walk = new CodeWalk(0, 0, 3_600_000, () => new Map());
+  const walk = new CodeWalk(0, 0, 3_600_000, () => empty);
   const failures = [true, true, true, true, true, true, false, true];
   assert.deepEqual(
     failures.map((hasFailed) => pauseAfterPass(walk, hasFailed) / 1000),
@@ -24,7 +27,7 @@ test("a grain that keeps failing is retried ever less often, until a pass succee
 });
 
 test("data that become cold during a round wait for the next one", () => {
-  const walk = new CodeWalk(0, 1, 100, () => new Map());
+  const walk = new CodeWalk(0, 1, 100, () => empty);
   const passes = [{ hasTasks: true }, { hasTasks: true }, {}, { hasTasks: true }];
   const coldOps = [...passes, { hasFailed: true }, {}].map((found, at) => {
     const nowMs = 1000 * (at + 1);
@@ -36,4 +39,17 @@ test("data that become cold during a round wait for the next one", () => {
   });
   // A grain that keeps failing does not hold back the others.
   assert.deepEqual(coldOps, [1, 1, 1, 4, 4, 6]);
+});
+
+test("a scan that found too few bricks is repeated only after bricks or volumes have changed", () => {
+  const areDue = [{ version: 2 }, { bricks: {} }, { volumes: {} }].map((change) => {
+    let state = empty;
+    const walk = new CodeWalk(0, 0, 100, () => state);
+    walk.begin(0);
+    walk.found.isBlocked = true;
+    walk.finish(0);
+    state = { ...empty, ...change };
+    return walk.isDue(3_600_000);
+  });
+  assert.deepEqual(areDue, [false, true, true]);
 });

@@ -181,7 +181,8 @@ export class ChunkReader {
     const nowMs = this.#context.platform.clock.nowMs();
     if (this.#outgoing.isEmpty) this.#turn = key[0]!;
     const turn = this.#turn % holders.length;
-    const turned = [...holders.slice(turn), ...holders.slice(0, turn)];
+    const turned = holders.toSorted((a, b) => a - b);
+    turned.push(...turned.splice(0, turn));
     return turned.sort((a, b) => this.#rank(a, nowMs) - this.#rank(b, nowMs));
   }
 
