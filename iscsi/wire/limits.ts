@@ -67,7 +67,8 @@ export const valueBytesMax = 255;
 /** Data that we accept in one PDU before anything is negotiated (RFC 7143 §13.12). */
 export const loginDataBytesMax = 8 * KiB;
 export const receiveDataBytesMax = 1 * MiB;
-export const firstBurstBytesMax = 256 * KiB;
+/** The default of RFC 7143. Each waiting command can hold this much outside the portal's budget. */
+export const firstBurstBytesMax = 64 * KiB;
 export const maxBurstBytesOffered = 1 * MiB;
 export const outstandingR2tMax = 8;
 

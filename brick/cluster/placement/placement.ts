@@ -199,7 +199,7 @@ export function writePlacement(
 
 /**
  * Like `writePlacement`, but the gateway's own brick takes the first copy unless it is too full.
- * The gateway can then read locally, and duplicate chunks are still found by their keys.
+ * The gateway can then read locally, and equal keys still lead to the same other bricks.
  */
 export function localCopyPlacement(
   state: ClusterState,

@@ -174,7 +174,7 @@ export class ChunkReader {
 
   /**
    * Orders the holders: the local brick first unless its disk is busy, and slow bricks last. The
-   * first key of a batch breaks ties, which spreads the load and keeps neighbours in one disk read.
+   * first key of a batch breaks ties, which spreads the load but keeps neighbours together.
    */
   #sortHints(key: Buffer, holders: readonly BrickNumber[]): readonly BrickNumber[] {
     if (holders.length < 2) return holders;

@@ -44,9 +44,8 @@ test("chunks that a brick refuses from a batch go to another brick", async () =>
 test("a chunk that is corrupted in a batch is sent again in its own message", async () => {
   const bench = makeBench(makeCluster(32), uncached);
   const { cluster } = bench;
-  const harmed = cluster.brick(2);
   cluster.onTheWay = (to, body) => {
-    if (to !== 2 || body.length < 128 * KiB) return body;
+    if (to === 1 || body.length < 128 * KiB) return body;
     const copy = Buffer.from(body);
     copy[copy.length - 1]! ^= 1;
     return copy;
@@ -54,20 +53,20 @@ test("a chunk that is corrupted in a batch is sent again in its own message", as
   assert.deepEqual(await write(bench, 0, wide), { ok: true });
   assertStoredTwice(bench, wide);
   // Expect two puts: the batch, then the corrupted chunk alone.
-  assert.equal(harmed.puts, 2);
-  assert.ok(harmed.chunks.size > 0);
+  const harmed = cluster.brick(holdersOf(bench, wide.subarray(-64 * KiB)).find((at) => at !== 1)!);
+  assert.deepEqual([harmed.puts, harmed.chunks.size], [2, 16]);
 });
 
 test("a chunk corrupted in a batch is refetched alone before its brick is blamed", async () => {
   const cluster = makeCluster(35);
   const wide = new Prng(35).fill(Buffer.alloc(1024 * KiB));
   assert.deepEqual(await write(makeBench(cluster, uncached), 0, wide), { ok: true });
-  // A gateway on another brick, which holds few of the chunks itself.
-  const bench = makeBench(cluster, uncached, 2, 4);
+  const gateway = [2, 3, 4].find((brick) => cluster.brick(brick).chunks.size === 0)!;
+  const bench = makeBench(cluster, uncached, 2, gateway);
   const { stats } = bench;
   let damagedOnTheWay = 0;
   cluster.onTheWay = (to, body) => {
-    if (to !== 4 || body.length < 128 * KiB) return body;
+    if (to !== gateway || body.length < 128 * KiB) return body;
     damagedOnTheWay += 1;
     const copy = Buffer.from(body);
     copy[copy.length - 1]! ^= 1;
@@ -77,7 +76,7 @@ test("a chunk corrupted in a batch is refetched alone before its brick is blamed
   assert.ok(damagedOnTheWay > 0);
   assert.deepEqual([stats.damagedCopyReads, stats.missingCopyReads], [0, 0]);
   cluster.onTheWay = (_to, body) => body;
-  const harmed = cluster.brick(2);
+  const harmed = [...cluster.bricks.values()].find(({ gets }) => gets > 0)!;
   for (const [name, bytes] of harmed.chunks) {
     const damaged = Buffer.from(bytes);
     damaged[9]! ^= 1;

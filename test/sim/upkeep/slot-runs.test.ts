@@ -4,13 +4,21 @@ import { MiB } from "../../../brick/sizes.ts";
 import { blockBytes } from "../engine/ballast.ts";
 import { startSmall } from "../testing/filling-host.ts";
 
-for (const bricks of [2, 3, 5]) {
+// The window for writes to bricks that are short of space holds a whole MiB only if they are large.
+for (const [bricks, brickMiB, mebibytes] of [
+  [2, 64, 42],
+  [3, 256, 255],
+] as const) {
   test(`after overwrites of 1 MiB, a scan of ${bricks} bricks needs at most 2 disk reads for each`, async () => {
-    const { cluster, host } = await startSmall({ bricks, shardCount: 1 });
-    const [mebibytes, count] = [21 * bricks, MiB / blockBytes];
+    const { cluster, host } = await startSmall({
+      bricks,
+      capacityBytes: brickMiB * MiB,
+      shardCount: 1,
+    });
+    const count = MiB / blockBytes;
     await host.append(mebibytes * count);
     const overwrite = async (lane: number) => {
-      for (let left = 15 * bricks; left > 0; left -= 1) {
+      for (let left = (2 / 3) * mebibytes; left > 0; left -= 1) {
         const first = (3 * cluster.world.prng.between(0, mebibytes / 3 - 1) + lane) * count;
         assert.equal(await host.write({ first, count }), "good");
       }
@@ -24,7 +32,7 @@ for (const bricks of [2, 3, 5]) {
       };
     }
     await host.verify();
-    console.log(reads/mebibytes);
+    console.log(reads / mebibytes);
     assert.ok(reads >= mebibytes / 2 && reads <= 2 * mebibytes, `${reads / mebibytes} reads a MiB`);
   });
 }
