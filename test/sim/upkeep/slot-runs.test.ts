@@ -4,10 +4,10 @@ import { MiB } from "../../../brick/sizes.ts";
 import { blockBytes } from "../engine/ballast.ts";
 import { startSmall } from "../testing/filling-host.ts";
 
-// The window for writes to bricks that are short of space holds a whole MiB only if they are large.
+// Very small bricks are short of space at two thirds, and take each MiB in parts (`StoreWindow`).
 for (const [bricks, brickMiB, mebibytes] of [
   [2, 64, 42],
-  [3, 256, 255],
+  [3, 192, 192],
 ] as const) {
   test(`after overwrites of 1 MiB, a scan of ${bricks} bricks needs at most 2 disk reads for each`, async () => {
     const { cluster, host } = await startSmall({
@@ -32,7 +32,6 @@ for (const [bricks, brickMiB, mebibytes] of [
       };
     }
     await host.verify();
-    console.log(reads / mebibytes);
     assert.ok(reads >= mebibytes / 2 && reads <= 2 * mebibytes, `${reads / mebibytes} reads a MiB`);
   });
 }
