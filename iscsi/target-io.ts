@@ -13,7 +13,7 @@ import {
   receiveChunk,
 } from "./connection.ts";
 import { connectionToEvict, isStranger } from "./session/admission.ts";
-import { admitTasks } from "./session/scsi-task.ts";
+import { admitTasks, noteUnsent } from "./session/scsi-task.ts";
 import type { Connection, PortalGroup } from "./session/session-state.ts";
 import { strangerReadBytes, unsentBytesMax } from "./wire/limits.ts";
 import { bhsBytes } from "./wire/pdu.ts";
@@ -125,7 +125,7 @@ function driveSocket(
   const socket = adoptSocket(accepted, onread);
   socket.setNoDelay(true);
   socket.on("drain", () => {
-    connection.unsentBytes = socket.writableLength;
+    noteUnsent(connection, 0);
     if (socket.isPaused()) socket.resume();
     if (connection.session === null || connection.session.ended) return;
     admitTasks(connection.session);
@@ -136,6 +136,7 @@ function driveSocket(
   socket.on("error", () => {});
   socket.on("close", () => {
     connections.delete(connection);
+    noteUnsent(connection, 0);
     connectionLost(connection);
   });
   socket.resume();
@@ -198,7 +199,8 @@ function flush(connection: Connection, socket: net.Socket): void {
     portalGroup.metrics?.stages?.took(connection.answerStage, connection.answerSinceMs);
     connection.answerSinceMs = 0;
   }
-  connection.unsentBytes = socket.writableLength;
+  // Without a "drain" to come, nothing would take these bytes off the budget again.
+  noteUnsent(connection, socket.writableNeedDrain ? socket.writableLength : 0);
   if (connection.closing === "afterFlush") {
     socket.setTimeout(lingerMs, () => socket.destroy());
     socket.end();

@@ -121,8 +121,19 @@ export function admitTasks(session: Session): void {
   }
 }
 
+/** Answers count against the portal's budget until the socket has taken them. */
+export function noteUnsent(connection: Connection, bytes: number): void {
+  connection.portalGroup.freeDataBytes += connection.unsentBytes - bytes;
+  connection.unsentBytes = bytes;
+}
+
+/** Whether the host must read its answers before another command starts. */
+export function isBackedUp({ unsentBytes, portalGroup: { freeDataBytes } }: Connection): boolean {
+  return unsentBytes > Math.min(unsentBytesMax, Math.max(lunDataBytesMin, freeDataBytes));
+}
+
 function nextToAdmit(session: Session): ScsiTask | null {
-  if (session.orderedAdmitted || session.connection.unsentBytes > unsentBytesMax) return null;
+  if (session.orderedAdmitted || isBackedUp(session.connection)) return null;
   let passedLuns: Set<ScsiTask["lun"]> | undefined;
   for (const task of session.waiting) {
     if (session.admittedTasks === 0) return task;

@@ -1,5 +1,5 @@
 import { slowCommandMs } from "../../brick/volume/slow-commands.ts";
-import { unsentBytesMax } from "../wire/limits.ts";
+import { isBackedUp } from "./scsi-task.ts";
 import type { ScsiTask, Session } from "./session-state.ts";
 
 /** Reports the session's oldest task if it is slow. The volume logs waits in the cluster. */
@@ -18,5 +18,5 @@ function waitInSession({ state, session }: ScsiTask, host: string): string | nul
   if (state === "receiving") return `host ${host} to send its data`;
   if (state === "held") return `host ${host} to send a command with an earlier CmdSN`;
   if (state === "fenced") return `a reset that host ${host} has asked for`;
-  return session.connection.unsentBytes > unsentBytesMax ? `host ${host} to read answers` : null;
+  return isBackedUp(session.connection) ? `host ${host} to read answers` : null;
 }

@@ -32,7 +32,7 @@ import {
   taskManagementResponse,
 } from "../wire/pdu.ts";
 import { endSession } from "./portal-group.ts";
-import { admitTasks } from "./scsi-task.ts";
+import { admitTasks, noteUnsent } from "./scsi-task.ts";
 import type { Session } from "./session-state.ts";
 
 test("a write takes immediate, unsolicited and solicited data, in that order", async () => {
@@ -261,17 +261,24 @@ test("sessions share the portal's memory, and stuck ones leave each other sessio
   assert.equal(portalGroup.freeDataBytes, 30 * MiB);
 });
 
-test("no command starts while too much is queued in the socket", async () => {
-  const { initiator } = await attach();
-  const { connection } = initiator;
-  connection.unsentBytes = unsentBytesMax + 1;
-  initiator.command(read10(0, 1), { read: true, expectedLength: 512 });
-  await settled();
-  assert.deepEqual(initiator.takeAnswers(), []);
-  connection.unsentBytes = 0;
-  admitTasks(connection.session!);
-  await settled();
-  initiator.takeAnswer(dataIn);
+test("no command starts while the socket queues too much for a session, or for the portal", async () => {
+  for (const [budgetBytes, unsentBytes] of [
+    [1024 * MiB, unsentBytesMax + 1],
+    [6 * MiB, 4 * MiB],
+  ] as const) {
+    const { initiator } = await attach();
+    const { connection } = initiator;
+    connection.portalGroup.freeDataBytes = budgetBytes;
+    noteUnsent(connection, unsentBytes);
+    initiator.command(read10(0, 1), { read: true, expectedLength: 512 });
+    await settled();
+    assert.deepEqual(initiator.takeAnswers(), []);
+    noteUnsent(connection, 0);
+    admitTasks(connection.session!);
+    await settled();
+    initiator.takeAnswer(dataIn);
+    assert.equal(connection.portalGroup.freeDataBytes, budgetBytes);
+  }
 });
 
 test("a large read is sent over several event-loop turns, and can be aborted in between", async () => {

@@ -2,7 +2,7 @@ import type { Prng } from "../../brick/platform/prng.ts";
 import { connectionLost, receiveChunk } from "../../iscsi/connection.ts";
 import { admitTasks } from "../../iscsi/session/scsi-task.ts";
 import type { Connection } from "../../iscsi/session/session-state.ts";
-import { unsentBytesMax } from "../../iscsi/wire/limits.ts";
+import { lunDataBytesMin, unsentBytesMax } from "../../iscsi/wire/limits.ts";
 import { ConnectionCheck } from "./connection-check.ts";
 import type { Coverage } from "./coverage.ts";
 import type { Initiator } from "./initiator.ts";
@@ -87,7 +87,7 @@ export class Link {
     this.#unreadBytes = 0;
     this.check.hearTarget(bytes, (pdu) => this.#hear(pdu));
     const { connection } = this;
-    const waited = connection.unsentBytes > unsentBytesMax;
+    const waited = connection.unsentBytes > lunDataBytesMin;
     connection.unsentBytes = 0;
     const { session } = connection;
     if (waited && session !== null && !session.ended) admitTasks(session);
