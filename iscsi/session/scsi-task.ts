@@ -18,7 +18,7 @@ import { dataOut, scsiCommand } from "../wire/pdu.ts";
 import type { Pdu } from "../wire/pdu-stream.ts";
 import { serialAdd } from "../wire/serial32.ts";
 import { ResultSender } from "./result-sender.ts";
-import { type ScsiTask, type Session, taskAttribute } from "./session-state.ts";
+import { type Connection, type ScsiTask, type Session, taskAttribute } from "./session-state.ts";
 import { acceptDataOut, acceptImmediateData, hasAllData, sendR2ts } from "./transfer.ts";
 
 /** The life cycle of a SCSI command in the target, from its PDU to its status. */

@@ -32,7 +32,7 @@ export function addUsedDisk(bench: Command): void {
     .option("--snapshots <on|off,...>", "take one after each 5 % of writes, and keep four", "off")
     .option("--volumes <N>", "number of volumes, which share the data and the depth of 16", "1")
     .option("--encrypt", "encrypt END's volumes")
-    .option("--restart", "also measure the writes right after all bricks have restarted")
+    .option("--restart", "also measure two minutes of writes after all bricks have restarted")
     .option("--idle", "also measure a scan after idle compaction, which begins after ten minutes")
     .option("--capacity <SIZE>", "space that each brick offers", "1GiB")
     .option("--memory <SIZE>", "memory budget of each brick and OSD", "320MiB")

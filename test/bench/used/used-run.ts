@@ -32,6 +32,7 @@ const warmUpSeconds = 8;
 /** A snapshot is taken whenever this share of the volume has been written. */
 const snapshotShare = 0.05;
 const snapshotsKept = 4;
+const restartSeconds = 120;
 const idleMsMax = 3_600_000;
 
 export interface UsedPlan extends Pick<ClusterPlan, "volumes" | "memory" | "profile"> {
@@ -113,7 +114,7 @@ class CaseRun {
     if (plan.restarts) {
       await target.cluster.stop();
       await target.cluster.start();
-      await this.#measure(target, "writes after a restart", this.#writes);
+      await this.#measure(target, "writes after a restart", this.#writes, restartSeconds);
     }
     if (!plan.idles || program !== null) return;
     await waitForCompaction(target.cluster);
@@ -181,11 +182,11 @@ class CaseRun {
     return runFio({ fio, urls, cephConfiguration, job: shared, spanBytes, seconds });
   }
 
-  async #measure(target: Target, name: UsedJob, job: Job): Promise<UsedResult> {
+  async #measure(target: Target, name: UsedJob, job: Job, seconds?: number): Promise<UsedResult> {
     const pids = target.pids();
     const counters = () => [1e6 * cpuSeconds(pids), diskBytes(), loopbackBytes(), diskReads()];
     const before = counters();
-    const { iops, p99Us, commandCount } = await this.#run(target, job);
+    const { iops, p99Us, commandCount } = await this.#run(target, job, seconds);
     const costs = counters().map((count, at) => (count - before[at]!) / commandCount);
     const chunkCounts = (await target.scrape()).map((samples) => samples.sum("endisk_chunks"));
     const grainCount = (copies * this.#spanBytes * this.#deps.plan.volumes) / grainBytes;
