@@ -234,14 +234,12 @@ export const slotMutants: readonly Mutant[] = [
       file: "brick/volume/chunks/chunk-writer.ts",
       text: "storing.runKey ?? storing.key",
       instead: "storing.key",
-      scenario: "after overwrites of 1 MiB, a scan of 3 bricks needs at most 2 disk reads for each",
     },
     {
       name: "slots: the chunks of a MiB are read from both holders",
       file: "brick/volume/chunks/chunk-reader.ts",
       text: "if (this.#outgoing.isEmpty) this.#turn",
       instead: "this.#turn",
-      scenario: "after overwrites of 1 MiB, a scan of 3 bricks needs at most 2 disk reads for each",
     },
   ]),
 ];

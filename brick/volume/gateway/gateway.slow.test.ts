@@ -40,7 +40,7 @@ async function randomCommand(bench: Bench, model: SectorModel, prng: Prng): Prom
   const zero = kind !== "write";
   const { number, token } = model.beginWrite(first, count, zero);
   const task = new VolumeTask();
-  const data = Buffer.from(fillWith(number, count));
+  const data = Buffer.alloc(lengthBytes, fillWith(number, count));
   if (kind === "write" && data.length >= lentBytesMin) {
     task.memory = new LentMemory();
     task.memory.add(() => giveBack(data));

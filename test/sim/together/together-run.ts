@@ -148,7 +148,14 @@ class TogetherRun {
       await this.#operator.ask("POST /v1/volumes/{name}/pin", { name: volume! });
       this.#count("unpinned");
     }
-    if (this.#isTooFull()) await this.#addBrick();
+    // It can also fill a brick that a code needs, and status then asks for another one.
+    const isCodeBlocked = Object.values(this.#sites.bern.state.volumes).some(({ pin }) =>
+      jobs.some(
+        ({ kind, waitsFor }) =>
+          kind === "code" && waitsFor?.startsWith(`brick ${pin} is nearly full`),
+      ),
+    );
+    if (this.#isTooFull() || isCodeBlocked) await this.#addBrick();
   }
 
   #isTooFull(): boolean {

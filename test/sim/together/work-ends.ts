@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { raiseCause } from "../../../brick/upkeep/repair/raise-plan.ts";
 import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import { isReady } from "../testing/busy-host.ts";
@@ -29,7 +30,8 @@ export async function untilJobsEnd(
     const ready = isReady(cluster);
     const { jobs, health } = await statusAt(cluster);
     const running = jobs.map(({ kind, volume, brick }) => `${kind} ${volume ?? brick}`);
-    looks = ready ? [running, ...looks] : [];
+    // A raise of redundancy may show as coding, but it does not begin again.
+    looks = ready && raiseCause(cluster.state) === "" ? [running, ...looks] : [];
     const isOver = (job: string) =>
       /^(resync|code) /.test(job) && looks.some((look) => !look.includes(job));
     if (looks.length >= looksInARow && looks.slice(0, looksInARow).flat().every(isOver)) return;
