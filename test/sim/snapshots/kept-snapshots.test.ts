@@ -89,17 +89,20 @@ for (const [what, form] of [
     await red.api("POST /v1/volumes/{name}/delete", destroy);
     const storedMiB = "code" in form ? 1.5 : 2;
     await cluster.poll(() => isAbout(cluster.storedBytes, storedMiB), 300_000);
-    await cluster.takeDown(4);
+    const before = [...readExtents(cluster)].flatMap(({ extent }) => extent.holders);
+    const lost = Math.max(...before);
+    await cluster.takeDown(lost);
     assert.ok(!isAbout(cluster.storedBytes, storedMiB), "the lost brick had none of it");
-    await cluster.submit({ type: "removeBrick", number: 4, drained: false, force: true });
+    await cluster.submit({ type: "removeBrick", number: lost, drained: false, force: true });
     await cluster.poll(() => isAbout(cluster.storedBytes, storedMiB), 300_000);
     await cluster.poll(
       () => Object.values(cluster.state.bricks).every(({ moving }) => !moving),
       300_000,
     );
-    const isWhole = ({ members, chain }: ShardRecord) => !members.includes(4) && chain.length === 0;
+    const isWhole = ({ members, chain }: ShardRecord) =>
+      !members.includes(lost) && chain.length === 0;
     await cluster.poll(() => cluster.state.shards.every(isWhole), 300_000);
-    await cluster.takeDown(3);
+    await cluster.takeDown(Math.max(...before.filter((brick) => brick !== lost)));
     await red.api("POST /v1/volumes/{name}/clone", { ...fromKept, as: "back" });
     await assertReads(cluster, "back", 0, data);
   });
