@@ -234,12 +234,14 @@ export const slotMutants: readonly Mutant[] = [
       file: "brick/volume/chunks/chunk-writer.ts",
       text: "storing.runKey ?? storing.key",
       instead: "storing.key",
+      scenario: "three bricks need at most 2 disk reads for a MiB that was overwritten whole",
     },
     {
       name: "slots: the chunks of a MiB are read from both holders",
       file: "brick/volume/chunks/chunk-reader.ts",
       text: "if (this.#outgoing.isEmpty) this.#turn",
       instead: "this.#turn",
+      scenario: "three bricks need at most 2 disk reads for a MiB that was overwritten whole",
     },
   ]),
 ];

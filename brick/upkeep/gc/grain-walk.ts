@@ -32,6 +32,42 @@ export function nextCountMs(begunMs: number, nowMs: number, everyMsMax = countEv
   return nowMs + Math.max(Math.min(countEveryMs, everyMsMax), pausePerCount * (nowMs - begunMs));
 }
 
+/** Whether any table of the cluster state differs. Its version and its clocks do not count. */
+export function haveTablesChanged(before: ClusterState, after: ClusterState): boolean {
+  return Object.entries(after).some(
+    ([name, table]) => typeof table === "object" && table !== before[name as keyof ClusterState],
+  );
+}
+
+/** When to repeat a count that begins now. An idle cluster repeats none. */
+export class Recount {
+  readonly #deps: CountDeps;
+  readonly #commitOp: number;
+  readonly #state: ClusterState;
+  readonly #begunMs: number;
+  #dueMs = 0;
+
+  constructor(deps: CountDeps, { metadata }: Replica) {
+    this.#deps = deps;
+    this.#commitOp = metadata.commitOp;
+    this.#state = deps.state();
+    this.#begunMs = deps.platform.clock.nowMs();
+  }
+
+  noteEnd(): void {
+    this.#dueMs = nextCountMs(this.#begunMs, this.#deps.platform.clock.nowMs());
+  }
+
+  isDue({ metadata }: Replica): boolean {
+    const nowMs = this.#deps.platform.clock.nowMs();
+    if (nowMs < this.#dueMs) return false;
+    if (metadata.commitOp !== this.#commitOp) return true;
+    if (haveTablesChanged(this.#state, this.#deps.state())) return true;
+    this.#dueMs = nowMs + countEveryMs;
+    return false;
+  }
+}
+
 /** Runs a shard's counts, with one pass for each branch that they ask for. */
 export class GrainWalk extends ShardWalk {
   #count: Count | null = null;

@@ -2,7 +2,7 @@ import { pastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { type Count, type CountDeps, GrainWalk, nextCountMs } from "./grain-walk.ts";
+import { type Count, type CountDeps, GrainWalk, Recount } from "./grain-walk.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 
 export interface PastCount {
@@ -12,7 +12,7 @@ export interface PastCount {
 
 interface ShardCount {
   readonly space: ReadonlyMap<number, SnapshotSpace>;
-  readonly dueMs: number;
+  readonly recount: Recount;
   readonly changeCount: number;
 }
 
@@ -55,16 +55,17 @@ export class SnapshotSpaceWalk {
   }
 
   *#countShard(replica: Replica): Count {
-    const { clock } = this.#deps.platform;
-    const [begunMs, changeCount] = [clock.nowMs(), this.#changeCount];
+    const changeCount = this.#changeCount;
     const last = this.#counted.get(replica);
-    if (last?.changeCount === changeCount && begunMs < last.dueMs) return;
+    if (last?.changeCount === changeCount && !last.recount.isDue(replica)) return;
+    const recount = new Recount(this.#deps, replica);
     const space = new Map<number, SnapshotSpace>();
     for (const branch of this.#branches.pastRead(this.#deps.state())) {
       const isThere = [branch, pastBranch(branch)].some((own) => replica.mapped.has(own));
       if (isThere) space.set(branch, yield* this.#count(replica, branch));
     }
-    this.#counted.set(replica, { space, changeCount, dueMs: nextCountMs(begunMs, clock.nowMs()) });
+    recount.noteEnd();
+    this.#counted.set(replica, { space, changeCount, recount });
   }
 
   *#count(replica: Replica, branch: number): Count<SnapshotSpace> {

@@ -10,12 +10,12 @@ import { readThrough } from "../../map/replica/read-points.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { sectorBytes } from "../../sizes.ts";
 import type { WalkOf } from "../walk/map-walk.ts";
-import { type Count, type CountDeps, GrainWalk, nextCountMs } from "./grain-walk.ts";
+import { type Count, type CountDeps, GrainWalk, Recount } from "./grain-walk.ts";
 
 /** What the primary knows of one shard. */
 class ShardCounts {
   /** Each clone's visible bytes and when to count them again, by branch. */
-  readonly clones = new Map<number, { readonly bytes: number; readonly dueMs: number }>();
+  readonly clones = new Map<number, { readonly bytes: number; readonly recount: Recount }>();
   /** Caches the mapped sectors of origin snapshots. Only GC changes these counts. */
   readonly origins = new Map<string, number>();
   marked = 0;
@@ -93,7 +93,6 @@ export class VisibleSpace {
 
   /** Recounts the clones that are due. */
   *#countShard(replica: Replica): Count {
-    const { clock } = this.#deps.platform;
     const counts = this.#countsOf(replica);
     const { marked } = this.#deps.state().gc;
     if (marked !== counts.marked) counts.origins.clear();
@@ -102,11 +101,12 @@ export class VisibleSpace {
     const gone = new Set(counts.clones.keys());
     for (const { branch, origins } of clones) {
       gone.delete(branch);
-      const begunMs = clock.nowMs();
-      if (begunMs < (counts.clones.get(branch)?.dueMs ?? begunMs)) continue;
+      if (counts.clones.get(branch)?.recount.isDue(replica) === false) continue;
+      const recount = new Recount(this.#deps, replica);
       const points = [{ branch, generation: liveGeneration }, ...origins];
       const bytes = sectorBytes * (yield* countSectors(replica, points, counts.origins));
-      counts.clones.set(branch, { bytes, dueMs: nextCountMs(begunMs, clock.nowMs()) });
+      recount.noteEnd();
+      counts.clones.set(branch, { bytes, recount });
     }
     for (const branch of gone) counts.clones.delete(branch);
   }

@@ -1,5 +1,5 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { nextCountMs } from "../gc/grain-walk.ts";
+import { haveTablesChanged, nextCountMs } from "../gc/grain-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import type { CodeCounts } from "./code-counts.ts";
 import { type CodeGoal, codeGoal } from "./code-goal.ts";
@@ -54,11 +54,10 @@ export class CodeWalk extends ShardWalk {
     if (!this.isRunning) this.repeatBy(this.#nextScanMs);
   }
 
-  /** Only a change of bricks or volumes can unblock a grain, so no scan looks for it before. */
+  /** Only a change of the cluster can unblock a grain, so no scan looks for it before. */
   override isDue(nowMs: number): boolean {
-    const [now, then] = [this.#state(), this.#stateAtBegin];
-    const hasNews = now.bricks !== then.bricks || now.volumes !== then.volumes;
-    return super.isDue(nowMs) || (this.found.isBlocked && hasNews && nowMs >= this.#nextScanMs);
+    const mayRetry = this.found.isBlocked && nowMs >= this.#nextScanMs;
+    return super.isDue(nowMs) || (mayRetry && haveTablesChanged(this.#stateAtBegin, this.#state()));
   }
 
   override restart(): void {

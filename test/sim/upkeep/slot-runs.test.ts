@@ -4,34 +4,35 @@ import { MiB } from "../../../brick/sizes.ts";
 import { blockBytes } from "../engine/ballast.ts";
 import { startSmall } from "../testing/filling-host.ts";
 
-// Very small bricks are short of space at two thirds, and take each MiB in parts (`StoreWindow`).
-for (const [bricks, brickMiB, mebibytes] of [
-  [2, 64, 42],
-  [3, 192, 192],
-] as const) {
-  test(`after overwrites of 1 MiB, a scan of ${bricks} bricks needs at most 2 disk reads for each`, async () => {
-    const { cluster, host } = await startSmall({
-      bricks,
-      capacityBytes: brickMiB * MiB,
-      shardCount: 1,
-    });
-    const count = MiB / blockBytes;
-    await host.append(mebibytes * count);
-    const overwrite = async (lane: number) => {
-      for (let left = (2 / 3) * mebibytes; left > 0; left -= 1) {
-        const first = (3 * cluster.world.prng.between(0, mebibytes / 3 - 1) + lane) * count;
-        assert.equal(await host.write({ first, count }), "good");
-      }
-    };
-    await host.complete(Promise.all([0, 1, 2].map(overwrite)));
-    let reads = 0;
-    for (const brick of cluster.nodes.keys()) {
-      cluster.world.machine(brick).disk.fault = (call, path) => {
-        if (call === "read" && path.startsWith("log/")) reads += 1;
-        return null;
-      };
-    }
-    await host.verify();
-    assert.ok(reads >= mebibytes / 2 && reads <= 2 * mebibytes, `${reads / mebibytes} reads a MiB`);
+test("two bricks need at most 2 disk reads for a MiB that was overwritten whole", () =>
+  overwriteAndScan(2, 64, 42));
+
+// Smaller bricks are short of space at two thirds, and take each MiB in parts (`StoreWindow`).
+test("three bricks need at most 2 disk reads for a MiB that was overwritten whole", () =>
+  overwriteAndScan(3, 192, 192));
+
+async function overwriteAndScan(bricks: number, brickMiB: number, mebibytes: number) {
+  const { cluster, host } = await startSmall({
+    bricks,
+    capacityBytes: brickMiB * MiB,
+    shardCount: 1,
   });
+  const count = MiB / blockBytes;
+  await host.append(mebibytes * count);
+  const overwrite = async (lane: number) => {
+    for (let left = (2 / 3) * mebibytes; left > 0; left -= 1) {
+      const first = (3 * cluster.world.prng.between(0, mebibytes / 3 - 1) + lane) * count;
+      assert.equal(await host.write({ first, count }), "good");
+    }
+  };
+  await host.complete(Promise.all([0, 1, 2].map(overwrite)));
+  let reads = 0;
+  for (const brick of cluster.nodes.keys()) {
+    cluster.world.machine(brick).disk.fault = (call, path) => {
+      if (call === "read" && path.startsWith("log/")) reads += 1;
+      return null;
+    };
+  }
+  await host.verify();
+  assert.ok(reads >= mebibytes / 2 && reads <= 2 * mebibytes, `${reads / mebibytes} reads a MiB`);
 }
