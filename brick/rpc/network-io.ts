@@ -359,8 +359,7 @@ class TcpNetwork implements RealNetwork {
 
   /**
    * Under load, a flush waits a few more event-loop turns while each adds messages: the socket
-   * write costs more than all other work for a message. A single message does not wait, so it
-   * leaves before the sender's own disk write blocks the thread.
+   * write costs more than all other work for a message. A single message does not wait.
    */
   #mayLinger(): boolean {
     const grew = this.#queuedCount !== this.#queuedAtLastCheck;

@@ -39,12 +39,6 @@ test("calls to a slow disk block for at most a fiftieth of the time", () => {
   }
 });
 
-test("a larger budget for blocking time keeps more slow calls on the main thread", () => {
-  const stalls = (call: number) => (call % 50 === 49 ? 5 : 0.2);
-  assert.ok(run(new BlockingPace(options), stalls, 60_000).share < 0.5);
-  assert.equal(run(new BlockingPace({ ...options, lostShareMax: 1 / 8 }), stalls, 60_000).share, 1);
-});
-
 test("after a very long disk stall, calls return to the main thread within ten seconds", () => {
   const pace = new BlockingPace(options);
   assert.ok(pace.mayBlock(0));

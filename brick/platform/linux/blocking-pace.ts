@@ -12,11 +12,10 @@ export interface BlockingPaceOptions {
    * without any was only preempted, which a thread would not have prevented. Defaults to true.
    */
   readonly mayHaveWaited?: () => boolean;
-  /** The share of the time that slow calls may take. */
-  readonly lostShareMax?: number;
 }
 
-const lostShareMaxDefault = 1 / 50;
+/** The share of the time that slow calls may take. */
+const lostShareMax = 1 / 50;
 /** The cap on the unused budget for slow blocking calls: enough for one stall of the disk. */
 const allowanceMsMax = 10;
 /** Even after a very slow call, disk calls may run on the main thread again after this long. */
@@ -24,18 +23,16 @@ const debtForMsMax = 10_000;
 
 export class BlockingPace {
   readonly #options: BlockingPaceOptions;
-  readonly #lostShareMax: number;
   /** The time budget left for slow blocking calls. While it is negative, calls use a thread. */
   #allowanceMs = allowanceMsMax;
   #atMs = 0;
 
   constructor(options: BlockingPaceOptions) {
     this.#options = options;
-    this.#lostShareMax = options.lostShareMax ?? lostShareMaxDefault;
   }
 
   mayBlock(nowMs: number): boolean {
-    const earnedMs = (nowMs - this.#atMs) * this.#lostShareMax;
+    const earnedMs = (nowMs - this.#atMs) * lostShareMax;
     this.#allowanceMs = Math.min(allowanceMsMax, this.#allowanceMs + earnedMs);
     this.#atMs = nowMs;
     return this.#allowanceMs > 0;
@@ -45,7 +42,7 @@ export class BlockingPace {
   recordCall(elapsedMs: number): void {
     const { quickMs, mayHaveWaited } = this.#options;
     if (elapsedMs <= quickMs || mayHaveWaited?.() === false) return;
-    const allowanceMsMin = -debtForMsMax * this.#lostShareMax;
+    const allowanceMsMin = -debtForMsMax * lostShareMax;
     this.#allowanceMs = Math.max(allowanceMsMin, this.#allowanceMs - (elapsedMs - quickMs));
   }
 }

@@ -15,7 +15,6 @@ import {
 } from "../platform.ts";
 import { Prng } from "../prng.ts";
 import { fieldsText } from "../trace-ring.ts";
-import { BlockingPace } from "./blocking-pace.ts";
 import { disableReadAhead, readCached, reserveFileSpace } from "./c-library-io.ts";
 import { CacheProbes } from "./cache-probes.ts";
 import { call, toDiskError } from "./disk-call.ts";
@@ -33,13 +32,8 @@ export const crashExitCode = 70;
 /** User data is readable for the daemon's own user only. */
 const folderMode = 0o700;
 const fileMode = 0o600;
-/** Larger reads and writes never run on the main thread. */
+/** Larger reads never run on the main thread, even from the page cache. */
 const blockingReadBytesMax = 64 * KiB;
-const blockingWriteBytesMax = 256 * KiB;
-/** A commit this small holds only one or two commands, so blocking on it delays little else. */
-const loneWriteBytesMax = 16 * KiB;
-/** Small commits may block for this share of the time, enough for one stall in a hundred. */
-const loneLostShareMax = 1 / 8;
 
 export interface RealPlatformOptions {
   dataFolder: string;
@@ -112,10 +106,6 @@ export async function openRealDisk(
     assert(full === root || full.startsWith(`${root}${path.sep}`), `${relative} leads outside`);
     return full;
   };
-  const paces: Paces = {
-    write: new BlockingPace({ quickMs: 0.15 }),
-    loneWrite: new BlockingPace({ quickMs: 0.5, lostShareMax: loneLostShareMax }),
-  };
   return {
     keptFilesMax: options.keptFilesMax,
     open: async (relative, { create = false, uncached = false, synced = true } = {}) => {
@@ -128,7 +118,7 @@ export async function openRealDisk(
         new RealFile(
           await call<number>((done) => fs.open(full, file | more, fileMode, done)),
           relative,
-          { paces, synced },
+          { synced },
         );
       const cached = await opened(0);
       if (!uncached || fs.constants.O_DIRECT === undefined) return cached;
@@ -166,16 +156,10 @@ export async function openRealDisk(
 /** Undefined until the first read, and null where reads must use threads. */
 let ring: ReadRing | null | undefined;
 
-interface Paces {
-  readonly write: BlockingPace;
-  readonly loneWrite: BlockingPace;
-}
-
 class RealFile implements DiskFile {
   readonly #fd: number;
   readonly #probes = new CacheProbes();
   readonly #name: string;
-  readonly #paces: Paces;
   readonly #synced: boolean;
   #open = true;
   /**
@@ -184,10 +168,9 @@ class RealFile implements DiskFile {
    */
   #unsynced = true;
 
-  constructor(fd: number, name: string, { paces, synced }: { paces: Paces; synced: boolean }) {
+  constructor(fd: number, name: string, { synced }: { synced: boolean }) {
     this.#fd = fd;
     this.#name = name;
-    this.#paces = paces;
     this.#synced = synced;
     // Every reader asks for all that it needs. Reading ahead would only evict the index.
     disableReadAhead(fd);
@@ -236,6 +219,7 @@ class RealFile implements DiskFile {
     if (ring?.read(this.#fd, into, offsetBytes, completed) !== true) onThread();
   }
 
+  /** Always runs on another thread, so that a brick whose disk hangs can still say so. */
   write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void> {
     this.#check();
     if (!this.#synced) this.#unsynced = true;
@@ -243,29 +227,15 @@ class RealFile implements DiskFile {
     let at = offsetBytes;
     let endBytes = offsetBytes;
     for (const buffer of buffers) endBytes += buffer.length;
-    const wrote = (count: number) => {
-      at += count;
-      if (at < endBytes) left = without(left, count);
-    };
-    const lengthBytes = endBytes - at;
-    const { write, loneWrite } = this.#paces;
-    const pace = lengthBytes <= loneWriteBytesMax ? loneWrite : write;
-    const isShort = lengthBytes > 0 && lengthBytes <= blockingWriteBytesMax;
-    if (isShort && pace.mayBlock(performance.now())) {
-      try {
-        wrote(this.#blocking(pace, () => fs.writevSync(this.#fd, left as Buffer[], at)));
-      } catch (error) {
-        return Promise.reject(toDiskError(error as NodeJS.ErrnoException));
-      }
-    }
     if (at === endBytes) return Promise.resolve();
     return new Promise((resolve, reject) => {
       const more = () => {
         fs.writev(this.#fd, left as Buffer[], at, (error, count) => {
           if (error) return reject(toDiskError(error));
-          wrote(count);
-          if (at === endBytes) resolve();
-          else more();
+          at += count;
+          if (at === endBytes) return resolve();
+          left = without(left, count);
+          more();
         });
       };
       more();
@@ -277,13 +247,6 @@ class RealFile implements DiskFile {
     if (!this.#unsynced) return Promise.resolve();
     this.#unsynced = false;
     return call((done) => fs.fdatasync(this.#fd, done));
-  }
-
-  #blocking(pace: BlockingPace, act: () => number): number {
-    const startMs = performance.now();
-    const count = act();
-    pace.recordCall(performance.now() - startMs);
-    return count;
   }
 
   async sizeBytes(): Promise<number> {
