@@ -1,30 +1,24 @@
-import type { BrickHealth } from "../brick/cluster/brick-reports.ts";
 import type { ClusterState } from "../brick/cluster/cluster-state.ts";
-import type { MachineFacts } from "../brick/cluster/records/machine-record.ts";
 import { ChangeWaits } from "../brick/platform/change-waits.ts";
-import type { Platform } from "../brick/platform/platform.ts";
-import type { Calls } from "../brick/rpc/calls.ts";
 import { type FeatureLevels, levelRefusal, ownLevels } from "../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
-import type { Lineage } from "../brick/store/lineage.ts";
+import type { Bootstrap, ControlOptions } from "./control-options.ts";
 import { Leadership } from "./leader.ts";
 import { Expulsion } from "./membership/expulsion.ts";
-import { type Keepalive, type KeepaliveAnswer, keepaliveMessage } from "./membership/keepalive.ts";
+import { type KeepaliveAnswer, keepaliveMessage } from "./membership/keepalive.ts";
 import { KeepaliveSender } from "./membership/keepalive-sender.ts";
-import { isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
-import type { MapControl } from "./membership/map-control.ts";
+import { endLease, isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
 import { defaultTiming, type MembershipTiming } from "./membership/membership.ts";
 import { addressesFile, readPeers, writePeers } from "./membership/peer-files.ts";
 import { type PeerAddress, peersOf } from "./membership/peers.ts";
 import { Proposals } from "./membership/proposals.ts";
 import { Recoveries, serveRecovery } from "./membership/recovery.ts";
 import { Submitter } from "./membership/submitter.ts";
-import type { GarbageReport } from "./planning/gc-planner.ts";
 import { forcedConfiguration } from "./raft/configuration.ts";
 import { raftMessage } from "./raft/raft-messages.ts";
-import type { LogEnd, OpenRaft, RaftPort } from "./raft/raft-port.ts";
+import type { LogEnd, RaftPort } from "./raft/raft-port.ts";
 import type { Configuration } from "./raft/raft-types.ts";
-import { snapshotNotTaken, type TakeSnapshot } from "./snapshots.ts";
+import { snapshotNotTaken } from "./snapshots.ts";
 import { levelTooLow, levelUnknown } from "./state/bricks/levels.ts";
 import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandId } from "./state/commands.ts";
@@ -32,60 +26,6 @@ import { applyEntry } from "./state/committed-entry.ts";
 import type { EventLog } from "./state/events.ts";
 import { earlyRefusal } from "./state/hosts/unit-commands.ts";
 import { decodeSnapshot, emptyMachine, encodeSnapshot } from "./state/replicated-machine.ts";
-
-interface ControlOptions {
-  readonly platform: Platform;
-  readonly calls: Calls;
-  readonly superblock: {
-    readonly clusterId: string;
-    readonly brick: BrickNumber;
-    readonly uuid: string;
-    readonly boot: number;
-    readonly lineage: Lineage;
-  };
-  readonly addresses: { readonly peer: string; readonly portal: string; readonly api: string };
-  readonly domain?: string;
-  readonly machine?: MachineFacts;
-  /** Creates a cluster with this brick as its first. Ignored if the cluster exists. */
-  readonly bootstrap?: Bootstrap;
-  /** Addresses of other bricks, given at join time. Later starts use the saved addresses. */
-  readonly seeds?: ReadonlyMap<BrickNumber, string>;
-  /** True if the store lost its log's tail, so its replicas may lack acknowledged writes. */
-  readonly cut: boolean;
-  readonly map: MapControl;
-  /** The feature levels that this brick supports; by default those of its build. */
-  readonly levels?: FeatureLevels;
-  space(): Pick<Keepalive, "capacityBytes" | "usedBytes" | "full" | "pressure">;
-  /** Reports the garbage that awaits collection, for the keepalive. */
-  garbage?(): GarbageReport | undefined;
-  marksChecked?(): Keepalive["marksChecked"];
-  /** This brick's view of its own health. */
-  health(): BrickHealth;
-  /** The uuids of the volumes written since their last recovery point, for the keepalive. */
-  changedVolumes?(): readonly string[];
-  /** Absent if this brick cannot take snapshots. */
-  readonly takeSnapshot?: TakeSnapshot;
-  /** Called after each change of the state, once the network's peers have been updated. */
-  onState(state: ClusterState): void;
-  /** Called when the leader reports this brick removed. Its own state may never show that. */
-  onRemoved?(): void;
-  /** Called when the lease is extended. The brick may serve until `untilMs` on the host's clock. */
-  onLease(untilMs: number): void;
-  readonly timing?: Partial<MembershipTiming>;
-  readonly openRaft: OpenRaft;
-  /** Lets the bricks of a large simulation share the results of this pure function. */
-  readonly applyEntry?: typeof applyEntry;
-}
-
-/** How a new cluster shards its address map (state/shard-choice.ts). */
-export interface Bootstrap {
-  /** The number of shards at first. */
-  readonly shardCount: number;
-  /** The number of map shards that one volume uses, together with its snapshots and clones. */
-  readonly shardSpan: number;
-  /** How many shards there may be for each brick before volumes share them. Absent: none added. */
-  readonly shardsPerBrick?: number;
-}
 
 /** Begins with the shards of one volume. 64 volumes, or two for each brick, get their own. */
 export const bootstrapDefault: Bootstrap = { shardCount: 4, shardSpan: 4, shardsPerBrick: 8 };
@@ -105,6 +45,11 @@ function addressesOf(peers: ReadonlyMap<BrickNumber, PeerAddress>): Map<BrickNum
 export class Control {
   readonly #options: ControlOptions;
   readonly timing: MembershipTiming;
+  /**
+   * The leader says that this brick will not serve soon. Its portal must look dead then, because
+   * multipath keeps retrying on a path that answers BUSY.
+   */
+  isOutOfService = false;
   readonly #lease = noLease();
   readonly #openedMs: number;
   readonly #proposals: Proposals;
@@ -311,6 +256,15 @@ export class Control {
     }
   }
 
+  /** Gives the lease up for good, and only then has this brick marked down. */
+  surrenderLease(): Promise<CommandResult> {
+    const { platform, superblock, onLease } = this.#options;
+    this.#sender.close();
+    endLease(this.#lease, platform.clock.nowMs());
+    onLease(this.#lease.untilMs);
+    return this.submit({ type: "endStop", number: superblock.brick, boot: superblock.boot });
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     this.#sender.close();
@@ -377,6 +331,7 @@ export class Control {
       state: () => this.state(),
       decide: (command) => this.#submitter.decide(command),
       recoveries: this.#recoveries,
+      isDisconnected: (brick) => this.#options.isDisconnected?.(brick) === true,
       takeSnapshot: this.#options.takeSnapshot ?? (() => Promise.resolve(snapshotNotTaken)),
       foundingCommand: () => this.#foundingCommand(),
     });
@@ -481,7 +436,7 @@ export class Control {
   }
 
   #brickFacts() {
-    const { superblock, addresses, domain, machine, space } = this.#options;
+    const { superblock, addresses, domain, machine, deviceClass, space } = this.#options;
     return {
       uuid: superblock.uuid,
       boot: superblock.boot,
@@ -491,6 +446,7 @@ export class Control {
       apiAddress: addresses.api,
       domain: domain ?? "",
       ...(machine !== undefined && { machine }),
+      ...(deviceClass && { deviceClass }),
       capacityBytes: space().capacityBytes,
     };
   }
@@ -519,10 +475,15 @@ export class Control {
       ...(marksChecked !== undefined && { marksChecked }),
       ...(changed.length > 0 && { changed: [...changed] }),
       health: this.#options.health(),
+      diskLatency: this.#options.diskLatency?.(),
     };
   }
 
   #handleAnswer(answer: Exclude<KeepaliveAnswer, { type: "elsewhere" }>): void {
+    const wasOut = this.isOutOfService;
+    this.isOutOfService =
+      answer.type === "refused" && ["removed", "disk_hung"].includes(answer.code);
+    if (this.isOutOfService !== wasOut) this.#options.onOutOfServiceChange?.();
     if (answer.type === "refused") {
       this.#handleRefusal(answer.code, answer.message);
       return;

@@ -1,9 +1,11 @@
 import { type ClusterState, isRemoved } from "../brick/cluster/cluster-state.ts";
+import { takesWork } from "../brick/cluster/placement/bypass.ts";
 import { pauseFor } from "../brick/platform/pause.ts";
 import type { Platform, TimerHandle } from "../brick/platform/platform.ts";
 import { smallClusterBricksMax } from "../brick/rpc/relay.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
 import { ClusterClock } from "./membership/cluster-clock.ts";
+import { Impairments, isKeptDown } from "./membership/impairments.ts";
 import type { Keepalive, KeepaliveAnswer } from "./membership/keepalive.ts";
 import {
   arrivalCommand,
@@ -38,6 +40,7 @@ import { type PlannedChange, planViews } from "./planning/view-planner.ts";
 import { planVoters, voterCommands } from "./planning/voters.ts";
 import type { RaftPort } from "./raft/raft-port.ts";
 import { SnapshotKeeper, type TakeSnapshot } from "./snapshots.ts";
+import { survivesStops } from "./state/bricks/condition-commands.ts";
 import { isShortOfSpace } from "./state/bricks/free-space.ts";
 import { bricksToRebalance, rebalancedBricks } from "./state/bricks/growth.ts";
 import type { CommandResult } from "./state/command-result.ts";
@@ -56,6 +59,8 @@ const changesMax = 64;
 const pendingMax = 4096;
 /** In a large cluster, keepalives gather for this long between two quorum checks. */
 const gatherMs = 25;
+/** A leader that stops or is impaired tries to hand over this often. Each try halts commands. */
+const transferEveryMs = 5000;
 /** A witness leads for this long before it hands over, so that a failover is finished first. */
 const witnessLeadsMs = 10_000;
 
@@ -68,6 +73,8 @@ interface LeaderDeps {
   state(): ClusterState;
   decide(command: Command): Promise<CommandResult>;
   recoveries: Recoveries;
+  /** See `Network.isDisconnected`. */
+  isDisconnected(brick: BrickNumber): boolean;
   takeSnapshot: TakeSnapshot;
   /** The command that creates the first state of a new cluster. */
   foundingCommand(): Command;
@@ -91,6 +98,9 @@ interface PendingKeepalive {
 export class Leadership {
   readonly #deps: LeaderDeps;
   readonly #tracker: BrickTracker;
+  readonly #impairments: Impairments;
+  /** True while verdicts are in flight. Where all disks are slow, that takes long. */
+  #isJudging = false;
   readonly #snapshots: SnapshotKeeper;
   /** Null until this leader has applied all earlier commits. */
   #clusterTime: ClusterClock | null = null;
@@ -110,14 +120,14 @@ export class Leadership {
   #timer: TimerHandle | null = null;
   /** The cluster time since which space has been short while deleted volumes exist; or null. */
   #shortSinceMs: number | null = null;
-  /** When this term began, or a witness last tried to end it. */
-  #ledSinceMs: number;
+  /** When this leader last tried to hand over. */
+  #transferredMs = Number.NEGATIVE_INFINITY;
   #ended = false;
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
-    this.#ledSinceMs = deps.platform.clock.nowMs();
     this.#tracker = createTracker(deps.timing, deps.platform.clock.nowMs(), deps.self);
+    this.#impairments = new Impairments(this.#tracker, (brick) => deps.isDisconnected(brick));
     this.#snapshots = new SnapshotKeeper({
       platform: deps.platform,
       state: () => deps.state(),
@@ -198,6 +208,9 @@ export class Leadership {
     const mismatch = identityMismatch(this.#deps.state(), from, keepalive);
     if (mismatch !== null) {
       return answer(refusal(mismatchCode(this.#deps.state(), from, keepalive), mismatch));
+    }
+    if (isKeptDown(this.#deps.state().bricks[from]!, keepalive.diskLatency)) {
+      return answer(refusal("disk_hung", `brick ${from} counts as down while its disk hangs`));
     }
     const { reportsVersion } = this.#tracker;
     if (!recordKeepalive(this.#tracker, from, keepalive, this.#nowMs())) return;
@@ -285,20 +298,35 @@ export class Leadership {
     }
     if (this.#isReviewDue(state)) this.#review(state);
     void this.#changeVoters();
-    if (state.bricks[this.#deps.self.brick]?.witness) this.#handOver(state);
+    void this.#judgeBricks(state);
+    this.#handOver(state);
   }
 
-  /** A witness may be a small machine on a slow link, so it leads only until another voter can. */
+  async #judgeBricks(state: ClusterState): Promise<void> {
+    if (this.#isJudging) return;
+    this.#isJudging = true;
+    const commands = this.#impairments.commands(state, this.#nowMs());
+    await Promise.all(commands.map((command) => this.#decideIfValid(command)));
+    this.#isJudging = false;
+  }
+
+  /** Passes the lead on if this brick stops, is impaired, or is a witness, which may be small. */
   #handOver(state: ClusterState): void {
-    if (this.#nowMs() - this.#ledSinceMs < witnessLeadsMs) return;
-    this.#ledSinceMs = this.#nowMs();
-    const raft = this.#deps.raft();
-    const heard = heardBricks(this.#tracker, state, this.#nowMs());
-    const to = raft.members().voters.find((voter) => {
-      const brick = state.bricks[voter];
-      return heard.has(voter) && brick?.status === "up" && !brick.witness;
-    });
-    if (to !== undefined) raft.transferLeadership(to);
+    const { self, raft } = this.#deps;
+    const [own, nowMs] = [state.bricks[self.brick], this.#nowMs()];
+    if (own?.boot !== self.boot) return;
+    const isLeaving = own.isStopping ? survivesStops(state) : own.impairment !== undefined;
+    const isDue = isLeaving
+      ? nowMs - this.#transferredMs >= transferEveryMs
+      : own.witness &&
+        nowMs - Math.max(this.#tracker.sinceMs, this.#transferredMs) >= witnessLeadsMs;
+    if (!isDue) return;
+    const heard = heardBricks(this.#tracker, state, nowMs);
+    const voters = raft().members().voters;
+    const to = voters.find((voter) => heard.has(voter) && takesWork(state.bricks[voter]!));
+    if (to === undefined) return;
+    this.#transferredMs = nowMs;
+    raft().transferLeadership(to);
   }
 
   /** Whether to plan again: an input has changed, or `reviewEveryMs` has passed. */

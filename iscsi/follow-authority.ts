@@ -22,7 +22,8 @@ export function followAuthority(portalGroup: PortalGroup): { stop(): void } {
       else if (!portalGroup.draining) endDrain(portalGroup);
       for (const session of [...portalGroup.sessions.values()]) {
         if (session.ended) continue;
-        if (session.identity.discovery) {
+        if (!portalGroup.authority.isReady()) endSession(session, "this brick is out of service");
+        else if (session.identity.discovery) {
           if (hasLostName(session)) endSession(session, "its host was added or removed");
         } else if (isForbidden(session)) endSession(session, "it has lost access");
         else if (hasLostGrant(session)) endSession(session, "its grant has ended");

@@ -1,7 +1,9 @@
 import { realClock } from "../brick/platform/linux/platform-io.ts";
 import type { Log } from "../brick/platform/log-levels.ts";
+import { pauseFor } from "../brick/platform/pause.ts";
 import type { Clock } from "../brick/platform/platform.ts";
 import type { Trace } from "../brick/platform/traces.ts";
+import { plainAddress } from "../brick/rpc/ip-address.ts";
 import type { VolumeDirectory } from "../brick/volume/volume.ts";
 import { checkIdle } from "./connection.ts";
 import { beginDrain, checkDrain } from "./drain.ts";
@@ -18,6 +20,8 @@ import { idleCheckMs } from "./wire/limits.ts";
  * portal: target-io.ts owns the sockets, wire/ parses PDUs, login/ authenticates and negotiates,
  * session/ orders commands and transfers data, and scsi/ runs the commands on a volume.
  */
+
+const dismissMs = 500;
 
 export interface PortalOptions {
   /** "HOST:PORT" to listen on; port 0 picks a free port. */
@@ -46,6 +50,8 @@ export interface Portal {
   readonly address: string;
   /** Refuses new logins and asks initiators to log out; ends remaining sessions later. */
   drain(): void;
+  /** Like `drain`, but ends the sessions after half a second. Resolves when none is left. */
+  dismissHosts(): Promise<void>;
   /** Ends every session and resolves when the last task has finished. */
   close(): Promise<void>;
   sessions(): SessionSummary[];
@@ -59,6 +65,8 @@ export interface ConnectedHost {
   readonly name: string;
   /** InitiatorAlias; empty if none was sent. */
   readonly alias: string;
+  /** The host runs on this machine: it connects from loopback, or from the address it calls. */
+  readonly isLocal: boolean;
   /** The uuids of the volumes that the host's session can access. */
   readonly volumes: string[];
 }
@@ -98,11 +106,17 @@ export async function startPortal(options: PortalOptions): Promise<Portal> {
     checkDrain(portalGroup, nowMs);
     timer = clock.after(idleCheckMs, check);
   }
+  function drain(): void {
+    portalGroup.draining = true;
+    beginDrain(portalGroup);
+  }
   return {
     address: listener.address,
-    drain: () => {
-      portalGroup.draining = true;
-      beginDrain(portalGroup);
+    drain,
+    dismissHosts: async () => {
+      drain();
+      if ([...portalGroup.sessions.values()].some(isOpen)) await pauseFor(clock, dismissMs);
+      checkDrain(portalGroup, Number.POSITIVE_INFINITY);
     },
     close: () => {
       timer.cancel();
@@ -133,9 +147,11 @@ function isOpen({ ended, identity }: Session): boolean {
   return !ended && !identity.discovery;
 }
 
-function connectedHost({ identity, attachedUnits }: Session): ConnectedHost {
+function connectedHost({ identity, attachedUnits, connection }: Session): ConnectedHost {
   const volumes = attachedUnits.map(({ unit }) => unit.volume.info.uuid);
-  return { name: identity.initiatorName, alias: identity.alias, volumes };
+  const from = plainAddress(connection.address);
+  const isLocal = from === connection.localHost || from.startsWith("127.");
+  return { name: identity.initiatorName, alias: identity.alias, isLocal, volumes };
 }
 
 function summary(session: Session): SessionSummary {

@@ -53,3 +53,22 @@ export interface BrickHealth {
   /** The brick gets too little CPU time (metrics/loop-delay.ts). */
   readonly isStarved: boolean;
 }
+
+/** Flash, or a spinning disk. */
+export const deviceClasses = ["ssd", "hdd"] as const;
+export type DeviceClass = (typeof deviceClasses)[number];
+
+/** Why writes should avoid a brick that is up, worst first (control/membership/impairments.ts). */
+export const impairments = ["disconnected", "hung", "slow"] as const;
+export type Impairment = (typeof impairments)[number];
+
+/** The part of a brick's record that each start begins anew. */
+export interface BrickCondition {
+  /** Absent if the brick cannot tell, and no option says. */
+  readonly deviceClass?: DeviceClass;
+  /** The brick has announced a planned stop. Once it is down, only a new boot brings it up. */
+  readonly isStopping?: true;
+  readonly impairment?: Impairment;
+  /** The brick is up and impaired, and writes go on without it (placement/bypass.ts). */
+  readonly isBypassed?: true;
+}

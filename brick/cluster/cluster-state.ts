@@ -1,6 +1,6 @@
 import type { UnitRecord } from "../logical-unit/unit-record.ts";
 import type { BrickNumber } from "../sizes.ts";
-import type { BrickHealth, SpacePressure } from "./brick-reports.ts";
+import type { BrickCondition, BrickHealth, SpacePressure } from "./brick-reports.ts";
 import type { Flattening } from "./flattening.ts";
 import type { OrphanedSession } from "./orphans.ts";
 import type { Accounts, CertificateRecord, JoinTokenRecord } from "./records/accounts.ts";
@@ -141,7 +141,7 @@ export interface ClusterState {
  */
 export type BrickStatus = "joining" | "up" | "down" | "draining" | "failed" | "removed";
 
-export interface BrickRecord {
+export interface BrickRecord extends BrickCondition {
   readonly number: BrickNumber;
   /** The brick's random id from its superblock, as 32 hex digits. */
   readonly uuid: string;

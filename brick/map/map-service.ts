@@ -139,7 +139,7 @@ export class MapService {
   }
 
   setLease(untilMs: number): void {
-    this.#leaseUntilMs = Math.max(this.#leaseUntilMs, untilMs);
+    this.#leaseUntilMs = untilMs;
   }
 
   onState(state: ClusterState): void {

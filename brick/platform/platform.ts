@@ -191,6 +191,11 @@ export interface Network {
   onMessage(receiver: (from: BrickNumber, message: Message) => void): void;
   /** Sets the peers' addresses. A brick without one is reachable only after it connects. */
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void;
+  /**
+   * Whether there is no connection to the peer. That shows at once when its process ends, but not
+   * when its machine loses power. It is a hint, on which safety must not rest.
+   */
+  isDisconnected?(peer: BrickNumber): boolean;
 }
 
 /**

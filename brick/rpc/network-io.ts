@@ -240,6 +240,10 @@ class TcpNetwork implements RealNetwork {
     }
   }
 
+  isDisconnected(peer: BrickNumber): boolean {
+    return this.#peers.get(peer)?.current === null;
+  }
+
   useSecrets(secrets: Secrets): void {
     this.#options = { ...this.#options, ...secrets };
     const ofPeers = [...this.#peers.values()].flatMap((peer) => [

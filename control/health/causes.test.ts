@@ -4,7 +4,7 @@ import type { DeletedVolume } from "../../brick/cluster/cluster-state.ts";
 import { healthText } from "../../tools/endisk/command-line/health-text.ts";
 import { withEvents } from "../state/events.ts";
 import type { HealthInput } from "./health-input.ts";
-import { problemsOf } from "./problems.ts";
+import { isHealthy, problemsOf } from "./problems.ts";
 import {
   clusterMs,
   downFor,
@@ -214,4 +214,46 @@ test("if all bricks are up, an under-replicated shard's advice is to keep them r
     problemsOf(withShards(healthyInput(), short))[0]!.advice,
     /^keep all bricks running/,
   );
+});
+
+test("a slow disk that is bypassed explains under-replicated shards", () => {
+  const slow = withBrick(healthyInput(), 2, { impairment: "slow", isBypassed: true });
+  const facts = withShards(slow, { members: [1], candidates: [3], shortSinceMs });
+  assert.deepEqual(codes(facts), [["disk_slow", "shards_degraded"]]);
+  assert.match(problemsOf(facts)[0]!.doing, /^writes bypass the brick/);
+});
+
+test("stalled commands are blamed on the sick disk that writes still wait for", () => {
+  const slow = withBrick(healthyInput(), 1, { impairment: "slow", isBypassed: true });
+  const report = { stalledVolumes: [slow.state.volumes.disk0!.uuid], unleasedMs: 9000 };
+  const facts = withStats(withBrick(slow, 2, { impairment: "hung" }), 2, report);
+  assert.deepEqual(codes(facts), [
+    ["disk_slow"],
+    ["disk_hung", "brick_behind", "commands_stalled"],
+  ]);
+  assert.match(problemsOf(facts)[1]!.doing, /still wait .* need its copy/);
+});
+
+test("only a disk that hangs explains why its own brick is down", () => {
+  const down = downFor(without(healthyInput(), 3), 90_000);
+  const hung = withBrick(down, 3, { impairment: "hung" });
+  assert.deepEqual(codes(hung), [["disk_hung", "brick_down", "quorum_thin"]]);
+  assert.deepEqual(codes(withBrick(down, 3, { impairment: "slow" })), codes(down));
+  const both = withBrick(hung, 2, { ...down.state.bricks[3]!, number: 2 });
+  assert.ok(problemsOf(both).some(({ what }) => what === "brick 2 is down"));
+  assert.deepEqual(codes(withBrick(healthyInput(), 3, { impairment: "disconnected" })), []);
+});
+
+test("a brick that is down after a planned stop is reported as stopped", () => {
+  const facts = withBrick(downFor(healthyInput(), 1000), 3, { isStopping: true });
+  assert.equal(problemsOf(facts)[0]!.what, "brick 3 was stopped");
+});
+
+test("mixed device classes are a note, which ignores spares and unknown classes", () => {
+  const spinning = withBrick(healthyInput(), 1, { deviceClass: "hdd" });
+  const mixed = withBrick(spinning, 3, { deviceClass: "ssd" });
+  assert.deepEqual(codes(mixed), [["classes_mixed"]]);
+  assert.ok(isHealthy(problemsOf(mixed)));
+  assert.deepEqual(codes(spinning), []);
+  assert.deepEqual(codes(withBrick(mixed, 3, { spare: true })), []);
 });

@@ -38,6 +38,11 @@ export function diskOf(brick: number): string {
   return `disk of brick ${brick}`;
 }
 
+/** A disk that hangs or is slow explains waits, while `diskOf` explains damage. */
+export function latencyOf(brick: number): string {
+  return `latency of brick ${brick}`;
+}
+
 export function processorOf(brick: number): string {
   return `processor of brick ${brick}`;
 }

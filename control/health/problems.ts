@@ -6,7 +6,7 @@ import { backupProblems } from "./backups/backup-problems.ts";
 import { absenceProblems } from "./bricks/absence-problems.ts";
 import { brickProblems } from "./bricks/brick-problems.ts";
 import { certificateProblems } from "./bricks/certificate-problems.ts";
-import { diskProblems } from "./bricks/disk-problems.ts";
+import { classProblems, diskProblems, sickDiskProblems } from "./bricks/disk-problems.ts";
 import { domainProblems } from "./bricks/domain-problems.ts";
 import { linkProblems } from "./bricks/link-problems.ts";
 import { memoryProblems } from "./bricks/memory-problems.ts";
@@ -43,9 +43,11 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...lossProblems(facts),
     ...starvationProblems(facts),
     ...linkProblems(facts),
+    ...sickDiskProblems(facts),
     ...absenceProblems(facts),
     ...spaceProblems(facts),
     ...diskProblems(facts),
+    ...classProblems(Object.values(facts.state.bricks)),
     ...brickProblems(facts),
     ...memoryProblems(facts),
     ...doubtProblems(facts),

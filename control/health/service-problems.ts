@@ -1,11 +1,17 @@
 import { isReachable, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { stalledAfterMs } from "../../brick/volume/stats.ts";
 import { bricksText, isAre, listText } from "../state/counted-text.ts";
-import { causesOf, type Finding, type HealthInput, processorOf } from "./health-input.ts";
+import {
+  causesOf,
+  type Finding,
+  type HealthInput,
+  latencyOf,
+  processorOf,
+} from "./health-input.ts";
 
 /**
- * Reports stalled I/O, whatever the cause. A hung disk does not stop keepalives, so all bricks may
- * be up and all shards fully replicated while nothing is served.
+ * Reports stalled I/O, whatever the cause. If all disks hang, none stands out as sick, so all
+ * bricks may be up and all shards fully replicated while nothing is served.
  */
 
 /** A missing lease is reported after this time, which is longer than a Raft leader change takes. */
@@ -33,7 +39,7 @@ function unleased({ state, stats }: HealthInput): Finding[] {
       doing: "the volumes and map shards of such a brick wait until it has caught up",
       advice: "if it persists, check its disk and its log; if you stop it, others take over",
       isCause: ["brick behind"],
-      because: bricks.map(processorOf),
+      because: [...bricks.map(latencyOf), ...bricks.map(processorOf)],
     },
   ];
 }
@@ -53,7 +59,7 @@ function stalled({ state, stats }: HealthInput): Finding[] {
       doing: "hosts wait, and are told to try again if it takes much longer",
       advice:
         "see what they wait for, such as a disk or a mirror, in the bricks' logs or at command.slow in `endisk report`; if a disk hangs, stop its brick",
-      because: ["brick behind", "starvation", "space", ...causesOf(bricks)],
+      because: ["awaited disk", "brick behind", "starvation", "space", ...causesOf(bricks)],
     },
   ];
 }

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { shardsMax } from "../../brick/cluster/cluster-state.ts";
 import { json, message } from "../../brick/rpc/message.ts";
-import { brickHealth, spacePressure } from "../state/bricks/brick-commands.ts";
+import { brickFacts, brickHealth, spacePressure } from "../state/bricks/brick-schema.ts";
 import { limits } from "../state/limits/limits.ts";
 
 /**
@@ -41,6 +41,7 @@ const keepalive = z.object({
   apiAddress: text,
   domain: text,
   machine: z.object({ name: text, kernel: text }).optional(),
+  deviceClass: brickFacts.deviceClass,
   capacityBytes: counter,
   usedBytes: counter,
   full: z.boolean(),
@@ -55,6 +56,8 @@ const keepalive = z.object({
   /** The range of feature levels (cluster format versions) that the brick's build supports. */
   levels: z.object({ oldest: counter, newest: counter }),
   health: brickHealth,
+  /** See `DiskLatency`. */
+  diskLatency: z.object({ bestMs: counter, worstMs: counter, pendingMs: counter }).optional(),
   /** Garbage that waits for collection. Absent if there is too little to collect. */
   garbage: z
     .object({

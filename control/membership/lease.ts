@@ -45,6 +45,12 @@ export function reachVersion(lease: Lease, ownVersion: number): boolean {
   return true;
 }
 
+/** Ends the lease early. The caller must take no further grant. */
+export function endLease(lease: Lease, nowMs: number): void {
+  lease.untilMs = Math.min(lease.untilMs, nowMs);
+  lease.waiting = null;
+}
+
 export function isLeaseValid(lease: Lease, nowMs: number): boolean {
   return nowMs < lease.untilMs;
 }

@@ -276,6 +276,7 @@ export function arrivalCommand(
     apiAddress,
     domain,
     ...(machine !== undefined && { machine }),
+    ...(keepalive.deviceClass && { deviceClass: keepalive.deviceClass }),
     capacityBytes,
     cut,
     discarded,
@@ -459,7 +460,12 @@ export function completedVolumes(
 }
 
 /** How long a condition has held without interruption; -1 if it does not hold now. */
-function heldFor<Key>(sinceMs: Map<Key, number>, key: Key, holds: boolean, nowMs: number): number {
+export function heldFor<Key>(
+  sinceMs: Map<Key, number>,
+  key: Key,
+  holds: boolean,
+  nowMs: number,
+): number {
   if (!holds) {
     sinceMs.delete(key);
     return -1;

@@ -30,6 +30,7 @@ function isQuiescent(state: ClusterState, heard: ReadonlySet<BrickNumber>): bool
       (brick) =>
         brick.status === "up" &&
         isReachable(brick) &&
+        brick.impairment === undefined &&
         heard.has(brick.number) &&
         brick.health.repairPending === 0,
     ) && state.shards.every(isAtRest)

@@ -75,9 +75,7 @@ export class Submitter {
   /** Accepts submissions of other bricks. Call it once Raft is open. */
   serve(): void {
     this.#deps.calls.handle(proposeMessage, (body, reply, from) => {
-      void this.#answer(from, body).then((answer) => {
-        if (answer !== null) reply(answer);
-      });
+      void this.#answer(from, body).then(reply);
     });
   }
 
@@ -151,15 +149,14 @@ export class Submitter {
     const body = encodeEnvelope(envelope);
     if (leader === this.#deps.self.brick || this.#deps.raft().isLeader()) {
       // This brick is the leader, so handle its command as if another brick had sent it.
-      const answer = await this.#answer(this.#deps.self.brick, body);
-      return answer ?? { type: "elsewhere", leader: 0 };
+      return this.#answer(this.#deps.self.brick, body);
     }
     if (leader === 0) return { type: "elsewhere", leader: 0 };
     const answer = await this.#deps.calls.request(leader, proposeMessage, body);
     return answer ?? { type: "elsewhere", leader: 0 };
   }
 
-  async #answer(from: BrickNumber, body: Buffer): Promise<Answer | null> {
+  async #answer(from: BrickNumber, body: Buffer): Promise<Answer> {
     const decoded = decodeEnvelope(body);
     if (!decoded.ok) {
       const values = decoded.fault.code === "malformed" ? decoded.fault.values : undefined;
@@ -168,8 +165,8 @@ export class Submitter {
     return this.#carryOut(from, decoded.envelope);
   }
 
-  /** Proposes a submitted command if this brick leads. Null if the outcome is not known yet. */
-  async #carryOut(from: BrickNumber, { id, command, by }: Envelope): Promise<Answer | null> {
+  /** Proposes a submitted command if this brick leads. The sender retries if that is in doubt. */
+  async #carryOut(from: BrickNumber, { id, command, by }: Envelope): Promise<Answer> {
     const raft = this.#deps.raft();
     if (!raft.isLeader()) return { type: "elsewhere", leader: raft.leader() };
     if (id === null || id.brick !== from) {
@@ -185,7 +182,7 @@ export class Submitter {
     const refusal = this.#deps.refusal(id, command);
     if (refusal !== null) return { type: "result", result: { ok: false, fault: refusal } };
     const result = await this.#propose(id, timeMs, command, by);
-    return result === null ? null : { type: "result", result };
+    return result === null ? { type: "elsewhere", leader: 0 } : { type: "result", result };
   }
 
   /** Proposes as the leader. The wall-clock time and the leader's number are for the event log. */

@@ -1,4 +1,4 @@
-import { brickOf, isHeld } from "../../brick/cluster/cluster-state.ts";
+import { isHeld } from "../../brick/cluster/cluster-state.ts";
 import { type MirrorRecord, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
 import { inheritedForm } from "../../brick/cluster/volume-codes.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
@@ -157,8 +157,7 @@ export class Follower {
       const isElsewhere = holder !== undefined && holder.brick !== self && isHeld(state(), holder);
       const address = isElsewhere ? sites.addressOf(holder.brick) : null;
       if (address !== null) return address;
-      if (isElsewhere && brickOf(state(), self)?.status === "up")
-        volumes.attachments.moveOn(uuid, self);
+      if (isElsewhere) volumes.attachments.moveOn(uuid, self);
       const found = volumes.attachments.locateOrAttach(uuid);
       const served = found !== null && "gateway" in found && this.#deps.served(id);
       if (served) return served;

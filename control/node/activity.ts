@@ -4,7 +4,7 @@ import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { slotCount, type TrafficMeter } from "./traffic.ts";
 
-/** The call by which the dashboard's brick fetches another brick's connected hosts and I/O. */
+/** The calls that fetch a brick's hosts and I/O, for the dashboard and for moving volumes. */
 
 const timeoutMs = 1500;
 /** One brick reports at most this many pairs of host and volume. */
@@ -28,6 +28,8 @@ const activitySchema = z.object({
     z.object({
       name: z.string().max(255),
       alias: z.string().max(255),
+      /** The host runs on this brick's machine. */
+      isLocal: z.boolean(),
       volumes: z.array(z.string().max(32)).max(connectedMax),
     }),
   ),
@@ -71,10 +73,10 @@ export interface ActivitySources {
 export function serveActivity(calls: Calls, { meter, hosts }: ActivitySources): void {
   calls.handle(brickActivityMessage, (_request, reply) => {
     let left = connectedMax;
-    const connected = hosts().flatMap(({ name, alias, volumes }) => {
+    const connected = hosts().flatMap(({ volumes, ...host }) => {
       const some = volumes.slice(0, left);
       left -= some.length;
-      return some.length === 0 ? [] : [{ name, alias, volumes: some }];
+      return some.length === 0 ? [] : [{ ...host, volumes: some }];
     });
     reply({ traffic: [...meter.now()], hosts: connected });
   });

@@ -1,5 +1,6 @@
 import { type BackupWorker, noBackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { releaseVersion } from "../../brick/build-version.ts";
+import type { DeviceClass } from "../../brick/cluster/brick-reports.ts";
 import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../../brick/cluster/records/machine-record.ts";
@@ -10,6 +11,7 @@ import { KeyService } from "../../brick/crypt/key-service.ts";
 import { Keyring } from "../../brick/crypt/keyring.ts";
 import { MapService } from "../../brick/map/map-service.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
+import { DiskProbe } from "../../brick/metrics/disk-probe.ts";
 import { LoopDelay } from "../../brick/metrics/loop-delay.ts";
 import type { Inquiries, Platform } from "../../brick/platform/platform.ts";
 import type { SiteNetwork } from "../../brick/platform/site-network.ts";
@@ -43,7 +45,8 @@ import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts"
 import { noHooks, type VolumeHooks } from "../../brick/volume/stats.ts";
 import { AuditLog } from "../audit/audit-log.ts";
 import { Backups } from "../backup/backups.ts";
-import { type Bootstrap, Control } from "../control.ts";
+import { Control } from "../control.ts";
+import type { Bootstrap } from "../control-options.ts";
 import { refuseIfExpelled } from "../membership/expulsion.ts";
 import { LineageGuard } from "../membership/lineage-guard.ts";
 import type { MembershipTiming } from "../membership/membership.ts";
@@ -53,6 +56,7 @@ import { Sites } from "../site/sites.ts";
 import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
 import type { applyEntry } from "../state/committed-entry.ts";
+import { type ActivitySources, serveActivity } from "./activity.ts";
 import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
 import { CertificateKeeper } from "./certificate-keeper.ts";
 import type { DiskReport } from "./disk-report.ts";
@@ -61,6 +65,8 @@ import { type Installation, serveRestart } from "./installed-build.ts";
 import { ProjectMeter } from "./project-meter.ts";
 import { SecretRotation } from "./secret-rotation.ts";
 import { StartedJobs } from "./started-jobs.ts";
+import { TrafficMeter } from "./traffic.ts";
+import { VolumeMover } from "./volume-mover.ts";
 import { describeUse, serveVolumeUsers } from "./volume-users.ts";
 
 /**
@@ -96,6 +102,7 @@ export interface NodeOptions {
   readonly domain?: string;
   /** Identifies the physical machine. If omitted, the brick is assumed to be alone on one. */
   readonly machine?: MachineFacts;
+  readonly deviceClass?: DeviceClass | undefined;
   /** Bricks with the same id share the free space of one file system. At most 64 characters. */
   readonly fileSystemId?: string | undefined;
   /** Set for the first brick, which creates the cluster. */
@@ -116,6 +123,8 @@ export interface NodeOptions {
   readonly installation?: Installation | undefined;
   readonly rewriteOptions?: Partial<RewriteOptions>;
   readonly hooks?: VolumeHooks;
+  /** The traffic that `hooks` has measured, for the dashboard. */
+  readonly meter?: TrafficMeter;
   readonly applyEntry?: typeof applyEntry;
   /** Overrides where restores read their backups; the default is through `backupWorker`. */
   readonly backups?: BackupSource;
@@ -130,6 +139,8 @@ export interface NodeOptions {
   readonly backupWorker?: BackupWorker;
   /** Called after each change of the cluster state, when the brick's own parts have applied it. */
   readonly onState?: (state: ClusterState) => void;
+  /** Called when `Control.isOutOfService` has changed. */
+  readonly onOutOfServiceChange?: () => void;
   /** Called when the new boot number is durable. Only from then on may the network be used. */
   readonly onStoreOpen: (boot: number) => Promise<void> | void;
 }
@@ -165,6 +176,8 @@ export interface BrickNode
   readonly lossCheck: LossCheck;
   /** Returns the initiator ports that use a volume at this brick's portal; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null;
+  /** Returns the hosts that are logged in at this brick's portal. */
+  hosts: ActivitySources["hosts"];
   /** Set once the portal is open: its sessions, and how many it takes. */
   sessions?: () => { count: number; max: number };
   /** Returns the health of the disks under this brick; undefined if nothing checks it. */
@@ -207,6 +220,8 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
       brokenLinks: relay.brokenLinks().slice(0, brokenLinksMax),
       isStarved: loopDelay.isStarved,
     }),
+    diskLatency: () => started?.services.diskProbe.latency(),
+    isDisconnected: (brick) => machine.network.isDisconnected?.(brick) === true,
     changedVolumes: () => map.changedVolumes(),
     onState: (state) => {
       calls.level = state.level;
@@ -238,6 +253,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
     secrets: options.keys.secrets,
     installation: options.installation,
     usersOf: () => null,
+    hosts: () => [],
     disks: () => undefined,
     close: async (onPart) => {
       storage.workers.stop();
@@ -248,6 +264,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
     },
   };
   serveStats(node);
+  serveActivity(calls, { meter: options.meter ?? new TrafficMeter(), hosts: () => node.hosts() });
   serveForceQuorum(node);
   if (node.installation) serveRestart(calls, platform.clock, node.installation);
   serveVolumeUsers(calls, (uuid) => node.usersOf(uuid));
@@ -411,9 +428,11 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   // Services see each new state in this order, and close in the reverse order. Garbage collection
   // and healing are not among them, because they close after the control plane.
   const services = {
+    diskProbe: new DiskProbe(platform, workers, () => store.counters.logBytesWritten),
     keys,
     sites,
     volumes,
+    volumeMover: new VolumeMover({ ...deps, control, attachments: volumes.attachments }),
     mirrors,
     walk,
     compactor,

@@ -2,7 +2,6 @@ import { assert } from "../../brick/assert.ts";
 import {
   brickOf,
   type ClusterState,
-  isLed,
   isReachable,
   replicasOf,
   type ShardRecord,
@@ -13,7 +12,7 @@ import {
   inOtherDomains,
   spreadOverDomains,
 } from "../../brick/cluster/placement/failure-domain.ts";
-import { isOutOfSpace, leavingForSpace } from "../../brick/cluster/placement/full-bricks.ts";
+import { isOutOfSpace } from "../../brick/cluster/placement/full-bricks.ts";
 import { pinsWithSpace } from "../../brick/cluster/placement/pins.ts";
 import { isLasting } from "../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -30,6 +29,14 @@ import { shardOrders } from "./balanced-orders.ts";
 import { LeadCounts } from "./lead-counts.ts";
 import { ReplicaBalancer } from "./replica-balancer.ts";
 import { ShardGateways, sourcesOf } from "./shard-gateways.ts";
+import {
+  isBrieflyBypassed,
+  isDraining,
+  isFullyReplicated,
+  leavingBricks,
+  primaryMayLead,
+  takesReplicas,
+} from "./view-roles.ts";
 
 /**
  * As bricks fail, fill up, drain and join, every shard of the address map must keep a primary and
@@ -86,7 +93,7 @@ interface Planning {
   /** Returns the replica balancer. It is built on first use, because most plans do not need it. */
   spread(): ReplicaBalancer;
   readonly leadCounts: LeadCounts;
-  /** Bricks that are out of space. They are replaced in their views as if they were down. */
+  /** Bricks that are out of space or bypassed. They are replaced as if they were down. */
   readonly leaving: ReadonlySet<BrickNumber>;
   growthLeft: number;
   handoversLeft: number;
@@ -174,7 +181,7 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
       return spread;
     },
     leadCounts: new LeadCounts(state.shards.map(({ primary }) => primary)),
-    leaving: leavingForSpace(state),
+    leaving: leavingBricks(state),
     growthLeft,
     handoversLeft: handoversMax,
   };
@@ -191,6 +198,8 @@ function planShard(planning: Planning, number: number, shard: ShardRecord): Plan
       : { type: "recover", shard: number, view: shard.view, bricks };
   }
   const mayLead = !report.released && primaryMayLead(state, shard);
+  // A primary that seems dead may still answer reads, so its shards wait for its lease to expire.
+  if (mayLead && brickOf(state, shard.primary)!.impairment === "disconnected") return null;
   if (mayLead && isInPlace(planning, number, shard, live)) {
     const { primary } = shard;
     return nextStep(planning, number, shard, {
@@ -242,7 +251,7 @@ function desiredReplicas(
       !isDamaged(shard, brick),
   );
   const complete = [...live, ...completed];
-  // A full brick is kept if it has the only complete replica.
+  // A leaving brick is kept if it has the only complete replica.
   const left = complete.filter((brick) => !planning.leaving.has(brick));
   const leaves = (brick: BrickNumber) => left.length > 0 && planning.leaving.has(brick);
   const members = sorted(left.length > 0 ? left : complete);
@@ -372,7 +381,9 @@ function chooseCandidates(
   // be included, because a view may be under-replicated only if bricks are marked down. Writes then
   // wait until such a brick responds or is marked down.
   const heard = order.filter((brick) => mayJoin(planning, brick));
-  const spacious = heard.filter((brick) => !isOutOfSpace(brickOf(state, brick)));
+  const spacious = heard.filter((brick) => takesReplicas(state, brick));
+  const stops = (brick: BrickNumber) => Number(brickOf(state, brick)!.isStopping === true);
+  spacious.sort((a, b) => stops(a) - stops(b));
   // Add an extra replica if needed, so that this view's writes survive a failure domain's loss.
   for (;;) {
     const [apart] = inOtherDomains(state, [...staying, ...chosen], wanted, spacious.filter(fits));
@@ -466,7 +477,7 @@ function isTransferDue(
   const absent = chainBricks(shard).some((brick) => {
     const record = brickOf(state, brick);
     // The brick is back, and will join as soon as its keepalive arrives.
-    if (isReachable(record)) return !input.heard.has(brick);
+    if (isReachable(record)) return !input.heard.has(brick) || isBrieflyBypassed(state, brick);
     // A draining brick is not waited for: it gives up its replica even if it returns.
     return record?.status === "down";
   });
@@ -496,7 +507,7 @@ function planHandovers(planning: Planning, changes: readonly PlannedChange[]): P
   const busy = new Set(changes.map((change) => change.shard));
   const handovers: PlannedChange[] = [];
   for (const [number, shard] of state.shards.entries()) {
-    if (planning.handoversLeft === 0) break;
+    if (planning.handoversLeft <= 0) break;
     if (busy.has(number) || !isFullyReplicated(shard, wantedOf(number))) continue;
     if (!primaryMayLead(state, shard)) continue;
     const others = liveMembers(state, shard).filter(
@@ -519,7 +530,7 @@ function planSpread(planning: Planning): PlannedChange[] {
   const { state, wantedOf, growthLeft } = planning;
   const spread = planning.spread();
   const move = spread.nextMove((number, from, to) => {
-    if (!mayJoin(planning, to) || brickOf(state, to)!.full) return false;
+    if (!mayGrow(planning, to) || brickOf(state, to)!.full) return false;
     const { members } = state.shards[number]!;
     const holders = spread.ranked(number, [...members, to]);
     const ideal = rankBricks(planning, number, holders, false, members).slice(0, wantedOf(number));
@@ -560,27 +571,13 @@ function choosePrimary(
   return next;
 }
 
-/** Whether the primary of the view may go on leading it. */
-function primaryMayLead(state: ClusterState, shard: ShardRecord): boolean {
-  return isLed(state, shard) && !isDamaged(shard, shard.primary);
-}
-
-/** Whether the shard has as many complete members as wanted, and no candidate catching up. */
-function isFullyReplicated(shard: ShardRecord, wanted: number): boolean {
-  return shard.candidates.length === 0 && shard.members.length >= wanted;
-}
-
 /** Whether the brick may join a view: it is reachable and has sent this leader a keepalive. */
 function mayJoin({ state, input }: Planning, number: BrickNumber): boolean {
   return isReachable(brickOf(state, number)) && input.heard.has(number);
 }
 
 function mayGrow(planning: Planning, number: BrickNumber): boolean {
-  return mayJoin(planning, number) && !isOutOfSpace(brickOf(planning.state, number));
-}
-
-function isDraining(state: ClusterState, number: BrickNumber): boolean {
-  return brickOf(state, number)?.status === "draining";
+  return mayJoin(planning, number) && takesReplicas(planning.state, number);
 }
 
 function reportOf(input: PlanInput, number: number, shard: ShardRecord): ShardReport {

@@ -7,7 +7,9 @@ import { accountCommands } from "./accounts/account-commands.ts";
 import { maker } from "./accounts/account-schema.ts";
 import { backupCommands } from "./backups/backup-commands.ts";
 import { restoreCommands } from "./backups/restore-commands.ts";
-import { brickCommands, brickFacts, newBrick } from "./bricks/brick-commands.ts";
+import { brickCommands, newBrick } from "./bricks/brick-commands.ts";
+import { brickFacts } from "./bricks/brick-schema.ts";
+import { conditionCommands, withBypasses } from "./bricks/condition-commands.ts";
 import { forceCommands } from "./bricks/force-commands.ts";
 import { growthCommands } from "./bricks/growth-commands.ts";
 import { levelCommands } from "./bricks/levels.ts";
@@ -147,6 +149,7 @@ export const commandTable = {
   ...brickCommands,
   ...cloneCommands,
   ...clusterCommands,
+  ...conditionCommands,
   ...credentialCommands,
   ...deletionCommands,
   ...flattenCommands,
@@ -236,7 +239,7 @@ function finish(before: ClusterState, applied: Applied): Applied {
   if (state === before) return applied;
   const sound = withoutLostCopies(before, state);
   const tidy = before.snapshots === sound.snapshots ? sound : withoutUnusedRecords(sound);
-  const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, tidy)));
+  const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, withBypasses(tidy))));
   assertSuccessor(before, after);
   return { state: { ...after, version: before.version + 1 }, result };
 }
@@ -284,6 +287,7 @@ function initCluster(state: ClusterState, command: CommandOf<"initCluster">): Ap
   const record = {
     ...newBrick(number, command),
     ...(command.machine && { machine: machineAtStart([], undefined, command.machine) }),
+    ...(command.deviceClass && { deviceClass: command.deviceClass }),
     status: "up" as const,
     reachable: true,
     boot: command.boot,

@@ -36,6 +36,7 @@ export const eventKinds = {
     "brick_starved",
     "brick_recovered",
   ],
+  disks: ["disk_hung", "disk_slow", "disk_recovered"],
   network: ["link_broken", "link_restored"],
   space: ["space_threshold", "brick_full", "brick_has_space"],
   damage: [

@@ -510,3 +510,24 @@ test("a retried command does not log its event twice", () => {
   const once = applyEnvelope(emptyMachine, envelope).machine;
   assert.deepEqual(applyEnvelope(once, envelope).machine.events, once.events);
 });
+
+test("a disk that gets sick or well is logged, and a lost connection is not", () => {
+  const cluster = wholeCluster();
+  const judge = (impairment: CommandOf<"setImpairment">["impairment"], number = 3) =>
+    said(cluster, { type: "setImpairment", number, boot: 1, impairment }).join();
+  assert.equal(judge("disconnected") + judge(null), "");
+  assert.match(judge("slow"), /^disk_slow\/warning: the disk of brick 3 .*: writes bypass it$/);
+  assert.equal(judge(null), "disk_recovered/info: the disk of brick 3 is well again");
+  assert.match(judge("hung"), /^disk_hung\/warning/);
+  assert.match(judge("slow", 2), /writes need its copy/);
+  assert.match(said(cluster, down(3, cluster)).join(), /brick 3 is down: its disk hangs$/);
+  assert.doesNotMatch(said(cluster, announcement(3, 2)).join(), /well again/);
+});
+
+test("a planned stop is logged as such, and is no warning", () => {
+  const cluster = wholeCluster();
+  cluster.ok({ type: "beginStop", number: 3, boot: 1 });
+  assert.deepEqual(said(cluster, { type: "endStop", number: 3, boot: 1 }), [
+    "brick_down/info: brick 3 was stopped",
+  ]);
+});

@@ -84,10 +84,11 @@ function levelEvents(before: ClusterState, after: ClusterState): EventDraft[] {
 
 function settingsEvents(command: Command): EventDraft[] {
   if (command.type !== "setSettings") return [];
-  const { backgroundPercent: percent, lostAfterSeconds: seconds } = command;
+  const { backgroundPercent: percent, lostAfterSeconds: seconds, balanceVolumes } = command;
   const changes = [
     percent && `background work gets ${percent} % of a brick's time`,
     seconds && `a brick counts as lost after ${durationText(1000 * seconds)}`,
+    balanceVolumes !== undefined && `volume balancing is ${balanceVolumes ? "on" : "off"}`,
   ];
   const text = `from now on ${changes.filter(Boolean).join(", and ")}`;
   return [{ severity: "info", kind: "settings_changed", subject: "cluster", text }];

@@ -21,17 +21,19 @@ export const settingsCommands = {
   setSettings: plainCommand(setSettings, {
     backgroundPercent: backgroundPercent.optional(),
     lostAfterSeconds: lostAfterSeconds.optional(),
+    balanceVolumes: z.boolean().optional(),
   }),
 };
 
 function setSettings(
   state: ClusterState,
-  { backgroundPercent, lostAfterSeconds }: CommandIn<typeof settingsCommands>,
+  { backgroundPercent, lostAfterSeconds, balanceVolumes }: CommandIn<typeof settingsCommands>,
 ): Applied {
   const settings = {
     ...state.settings,
     ...(backgroundPercent !== undefined && { backgroundPercent }),
     ...(lostAfterSeconds !== undefined && { lostAfterMs: 1000 * lostAfterSeconds }),
+    ...(balanceVolumes !== undefined && { balanceVolumes }),
   };
   if (!isDeepStrictEqual(settings, state.settings ?? {})) return done({ ...state, settings });
   return refuse(state, "no_change", "the cluster has these settings already");

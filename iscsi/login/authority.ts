@@ -4,8 +4,8 @@
  */
 export interface Authority {
   /**
-   * Whether targets and access rules are known yet. Until then, logins get a retryable refusal:
-   * initiators would take "not found" or "not authorized" as final.
+   * Whether targets and access rules are known, and this brick can serve. If not, sessions end,
+   * and logins get a retryable refusal: initiators would take "not found" as final.
    */
   isReady(): boolean;
   /**

@@ -214,7 +214,8 @@ function identifyInitiator(
   // Checked before authentication, because the secrets are not known yet either. Initiators retry a
   // login that fails with this status (§11.13.5).
   if (!policy.isReady()) {
-    const reason = "this brick does not know the volumes and access rules of its cluster yet";
+    const reason =
+      "this brick does not know the volumes and access rules of its cluster yet, or is out of service";
     return refusal(request, loginStatus.serviceUnavailable, reason);
   }
   const proof = policy.proof(identity);

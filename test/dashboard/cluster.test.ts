@@ -364,6 +364,15 @@ test("running the command copied from the dashboard adds a brick", async () => {
   await page.getByText("Brick 4 has joined").waitFor();
 });
 
+test("an admin switches volume balancing off and on", async () => {
+  await page.goto(at(1, "/bricks"));
+  const choice = page.getByRole("group", { name: "Volume balancing" });
+  for (const name of ["Off", "On"]) {
+    await choice.getByRole("button", { name, pressed: false }).click();
+    await choice.getByRole("button", { name, pressed: true }).waitFor();
+  }
+});
+
 test("a brick's failure updates the health summary without a layout shift", async () => {
   const inOrder = page.getByRole("heading", { name: "Everything is in order" });
   await page.goto(at(1));

@@ -1,5 +1,6 @@
 import { diskScenarios } from "./disks.ts";
 import { floodScenario } from "./floods.ts";
+import { handoverScenarios } from "./handovers.ts";
 import { lossScenarios } from "./losses.ts";
 import { networkScenarios } from "./networks.ts";
 import { processScenarios } from "./processes.ts";
@@ -7,6 +8,7 @@ import type { Scenario } from "./scenarios.ts";
 
 export const scenarios: readonly Scenario[] = [
   ...processScenarios,
+  ...handoverScenarios,
   ...diskScenarios,
   ...networkScenarios,
   ...lossScenarios,

@@ -2,7 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { broken, isDisturbed, type Promised, percentile, type Round, roundsRow } from "./rounds.ts";
 
-const strict: Promised = { pauseMsMax: 5000, refusals: "none", disconnects: false, repair: false };
+const strict: Promised = {
+  pauseMsMax: 5000,
+  eventPauseMsMax: 250,
+  slowMsMax: 30_000,
+  refusals: "none",
+  disconnects: false,
+  repair: false,
+};
 const lenient: Promised = {
   pauseMsMax: null,
   refusals: "retryable",
@@ -14,6 +21,8 @@ function round(different: Partial<Round> = {}): Round {
   return {
     stalledMs: 0,
     pauseMs: 100,
+    eventPauseMs: 10,
+    slowMs: null,
     returnPauseMs: 20,
     rejoinMs: 900,
     wholeMs: 1200,
@@ -30,6 +39,8 @@ test("each violated guarantee of a scenario is reported", () => {
   assert.deepEqual(broken(strict, round()), []);
   const breaks: Partial<Round>[] = [
     { pauseMs: 5001 },
+    { eventPauseMs: 251 },
+    { slowMs: 30_001 },
     { refusals: { "status 8": 1 } },
     { refusals: { "sense 3/11/00": 1 } },
     { disconnects: 1 },
@@ -59,7 +70,8 @@ test("a row of the results table summarizes all repetitions of a failure scenari
     round({ pauseMs: n * 10, refusals: { "status 8": n, "sense 3/11/00": 1 } }),
   );
   const row = roundsRow("a", [...rounds, round({ pauseMs: 900, rejoinMs: null })]);
-  assert.deepEqual(row.slice(0, 9), ["a", 5, 30, 900, 900, "20 / 20", 4, 10, "900 / 900"]);
+  assert.deepEqual(row.slice(0, 7), ["a", 5, 30, 900, 900, "10 / 10", "20 / 20"]);
+  assert.deepEqual(row.slice(7, 11), [4, 10, "-", "900 / 900"]);
   assert.equal(percentile([], 50), 0);
   assert.equal(percentile([5, 1, 3], 50), 3);
 });

@@ -2,10 +2,16 @@ import { table } from "../../tools/endisk/command-line/table.ts";
 
 /** The measurements of one injected failure, as the initiator saw it. */
 export interface Round {
+  /** The brick that failed and its roles, where a scenario chooses by role. */
+  victim?: string;
   /** The longest time that the measuring process itself was stalled. */
   stalledMs: number;
   /** The longest gap between successful commands, or the longest command. */
   pauseMs: number;
+  /** The longest I/O pause before a failed brick came back. */
+  eventPauseMs: number;
+  /** Time from the fault until latency was normal again. Null if that was not measured. */
+  slowMs: number | null;
   /** The longest I/O pause that ended after a failed brick came back. Null if none came back. */
   returnPauseMs: number | null;
   /**
@@ -34,6 +40,10 @@ export interface CopiedBytes {
 export interface Promised {
   /** The longest allowed I/O pause. Null if the quorum or all copies of some data are lost. */
   pauseMsMax: number | null;
+  /** A stricter limit for the time before the failed brick comes back. */
+  eventPauseMsMax?: number;
+  /** Latency must be normal again after this time, although the fault lasts. */
+  slowMsMax?: number;
   /** The responses that are allowed besides GOOD. */
   refusals: "none" | "retryable";
   /** Whether connections may break, because the portal itself fails. */
@@ -54,10 +64,14 @@ export function isDisturbed(round: Round): boolean {
 
 /** Describes each guarantee that the round violated. */
 export function broken(promised: Promised, round: Round): string[] {
-  const { pauseMsMax, refusals, disconnects, repair } = promised;
+  const { pauseMsMax, eventPauseMsMax, slowMsMax, refusals, disconnects, repair } = promised;
   const found = round.violations.map((violation) => `wrong data: ${violation}`);
-  if (pauseMsMax !== null && round.pauseMs > pauseMsMax) {
-    found.push(`a pause of ${Math.round(round.pauseMs)} ms; at most ${pauseMsMax}`);
+  for (const [what, ms, msMax] of [
+    ["a pause of", round.pauseMs, pauseMsMax],
+    ["at the event, a pause of", round.eventPauseMs, eventPauseMsMax],
+    ["high latency for", round.slowMs ?? 0, slowMsMax],
+  ] as const) {
+    if (ms > (msMax ?? Infinity)) found.push(`${what} ${Math.round(ms)} ms; at most ${msMax}`);
   }
   for (const [name, count] of Object.entries(round.refusals)) {
     if (refusals === "retryable" && retryable.test(name)) continue;
@@ -78,9 +92,11 @@ const roundHeads = [
   "pause p50",
   "p99",
   "max ms",
+  "at event ms",
   "at return ms",
   "errors",
   "busy",
+  "slow for ms",
   "serves after ms",
   "whole after ms",
   "checked MiB",
@@ -105,9 +121,11 @@ export function roundsRow(name: string, rounds: readonly Round[]): (string | num
     percentile(pauses, 50),
     percentile(pauses, 99),
     percentile(pauses, 100),
+    spread(rounds.map((round) => round.eventPauseMs)),
     spread(rounds.map((round) => round.returnPauseMs)),
     refused(false),
     refused(true),
+    spread(rounds.map((round) => round.slowMs)),
     spread(rounds.map((round) => round.rejoinMs)),
     spread(rounds.map((round) => round.wholeMs)),
     Math.round(sum((round) => round.checkedBytes) / 2 ** 20),

@@ -77,9 +77,11 @@ async function undisturbed(round: () => Promise<Round>, { say }: RunOptions): Pr
 }
 
 function roundText(round: Round): string {
-  const { pauseMs, returnPauseMs, rejoinMs, wholeMs, refusals, disconnects } = round;
+  const { eventPauseMs, returnPauseMs, rejoinMs, wholeMs, refusals, disconnects } = round;
   const ms = (value: number | null) => (value === null ? "-" : `${Math.round(value)} ms`);
-  const facts = [`pause ${ms(pauseMs)}, ${ms(returnPauseMs)} at the return`];
+  const facts = [`pause ${ms(eventPauseMs)}, ${ms(returnPauseMs)} at the return`];
+  if (round.victim !== undefined) facts.unshift(round.victim);
+  if (round.slowMs !== null) facts.push(`slow for ${ms(round.slowMs)}`);
   facts.push(`serves after ${ms(rejoinMs)}`);
   facts.push(`whole after ${ms(wholeMs)}`, `${disconnects} connections broke`);
   for (const [name, count] of Object.entries(refusals)) facts.push(`${count} times ${name}`);

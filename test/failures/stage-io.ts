@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { grainsPerShardRun } from "../../brick/cluster/cluster-state.ts";
 import { grainBytes } from "../../brick/sizes.ts";
 import { votersWanted } from "../../control/planning/voters.ts";
+import { Initiator } from "../harness/load/initiator-io.ts";
 import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
 import { type Machines, RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { hangMsMax } from "../harness/wait-io.ts";
@@ -32,6 +33,9 @@ const commandsPerSecond = 400;
 /** Number of commands to run before, during and after the failure. */
 const commandsEachTime = 300;
 const pulseMs = 50;
+/** Latency counts as normal once it has been so for this long. */
+const normalForMs = 4_000;
+const slowMsMax = 60_000;
 
 export class Stage {
   readonly cluster: RealCluster;
@@ -49,6 +53,7 @@ export class Stage {
   #rejoinMs: number | null = null;
   /** The longest I/O pause before a failed brick came back. Null if none has come back. */
   #awayPauseMs: number | null = null;
+  #slowMs: number | null = null;
 
   constructor(options: StageOptions, seed: number, log: (line: string) => void) {
     const { bricks, copies, capacity, machines, silentMsMax, siteHost } = options;
@@ -88,6 +93,19 @@ export class Stage {
     return volume.servedBy ?? 1;
   }
 
+  /** Makes the brick the gateway, with SET TARGET PORT GROUPS (SPC-4 §6.43). False if refused. */
+  async moveVolume(brick: number): Promise<boolean> {
+    const [host, port] = this.cluster.portal(brick).split(":");
+    const target = targetOf("disk0");
+    const session = await Initiator.connect({ host: host!, port: Number(port), target });
+    // TEST UNIT READY takes the new session's unit attention.
+    await session.command(Buffer.alloc(6), {});
+    const cdb = Buffer.of(0xa4, 0x0a, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0);
+    const { status } = await session.command(cdb, { write: Buffer.of(0, 0, 0, 0, 0, 0, 0, brick) });
+    await session.logout();
+    return status === 0;
+  }
+
   /** Sets the portals that the load uses from its next login on. */
   usePortals(bricks: readonly number[]): void {
     this.#load.usePortals(bricks.map((number) => this.cluster.portal(number)));
@@ -97,6 +115,22 @@ export class Stage {
   async progress(commands = commandsEachTime): Promise<void> {
     if (await this.#load.progress(commands, hangMsMax)) return;
     throw new Error(`the load hangs: ${JSON.stringify(this.#load.report)}`);
+  }
+
+  /** Waits until every command takes less than `limitMs` again, and records when that began. */
+  async waitLatencyBelow(limitMs: number): Promise<void> {
+    const sinceMs = performance.now();
+    this.#slowMs = 0;
+    while (performance.now() - sinceMs < Math.min(slowMsMax, this.#slowMs) + normalForMs) {
+      await sleep(pulseMs);
+      if (this.#takeAwayPauseMs() >= limitMs) this.#slowMs = performance.now() - sinceMs;
+    }
+  }
+
+  #takeAwayPauseMs(): number {
+    const pauseMs = this.#load.takePauseMs();
+    this.#awayPauseMs = Math.max(this.#awayPauseMs ?? 0, pauseMs);
+    return pauseMs;
   }
 
   async kill(...bricks: readonly number[]): Promise<void> {
@@ -165,7 +199,7 @@ export class Stage {
 
   /** Calls `end` to end the fault, and waits until the bricks serve again. */
   async rejoin(bricks: readonly number[], end: () => unknown): Promise<void> {
-    this.#awayPauseMs = Math.max(this.#awayPauseMs ?? 0, this.#load.takePauseMs());
+    this.#takeAwayPauseMs();
     this.#startedMs = performance.now();
     await end();
     for (const number of bricks) await this.cluster.waitHealthy(number, hangMsMax);
@@ -178,6 +212,7 @@ export class Stage {
     this.#startedMs = null;
     this.#rejoinMs = null;
     this.#awayPauseMs = null;
+    this.#slowMs = null;
     this.#stalledMs = 0;
     const before = structuredClone(this.#load.report);
     const copiedBefore = { ...this.#copied };
@@ -197,6 +232,8 @@ export class Stage {
     return {
       stalledMs: this.#stalledMs,
       pauseMs: Math.max(lastPauseMs, this.#awayPauseMs ?? 0),
+      eventPauseMs: this.#awayPauseMs ?? lastPauseMs,
+      slowMs: this.#slowMs,
       returnPauseMs: this.#awayPauseMs === null ? null : lastPauseMs,
       rejoinMs: this.#rejoinMs,
       wholeMs,

@@ -1,6 +1,6 @@
 #!/bin/sh
-# build-guest.sh DIR: makes DIR/vmlinuz and DIR/initrd, a Linux guest without a disk that knows
-# iSCSI: Debian's cloud kernel (downloaded and unpacked, not installed), busybox, open-iscsi,
+# build-guest.sh DIR KERNEL: makes DIR/vmlinuz and DIR/initrd, a diskless Linux guest that knows
+# iSCSI: Debian's linux-image-KERNEL (downloaded and unpacked, not installed), busybox, open-iscsi,
 # multipath-tools, SQLite, and the programs of ext4 and XFS from this machine; the exerciser and
 # the scenarios from here. DIR keeps the kernel for the next time.
 set -eu
@@ -13,8 +13,8 @@ exec 9>"$dir/lock"
 flock 9
 
 if [ ! -s "$dir/vmlinuz" ]; then
-  package=$(apt-cache depends --important linux-image-cloud-amd64 | sed -n 's/.*Depends: *//p' | head -n 1)
-  [ -n "$package" ] || { echo "apt knows no linux-image-cloud-amd64" >&2; exit 1; }
+  package=$(apt-cache depends --important "linux-image-$2" | sed -n 's/.*Depends: *//p' | head -n 1)
+  [ -n "$package" ] || { echo "apt knows no linux-image-$2" >&2; exit 1; }
   rm -rf "$dir/kernel" "$dir/download"
   mkdir -p "$dir/download"
   # apt drops its rights for downloads; the folder must be open to that user.
@@ -35,8 +35,9 @@ mkdir -p "$root/bin" "$root/sbin" "$root/dev" "$root/proc" "$root/sys" "$root/tm
 ln -s /run "$root/var/run"
 
 # The modules, in the order in which they must be loaded.
-for module in virtio_pci virtio_net crc32c_generic sd_mod iscsi_tcp ext4 xfs dm_multipath dm_round_robin dm_service_time; do
-  modprobe -d "$dir/kernel" -S "$version" --show-depends "$module" | sed -n 's/^insmod *//p'
+for module in virtio_pci virtio_net crc32c_generic scsi_dh_alua sd_mod iscsi_tcp ext4 xfs \
+  dm_multipath dm_round_robin dm_service_time; do
+  modprobe -q -d "$dir/kernel" -S "$version" --show-depends "$module" | sed -n 's/^insmod *//p'
 done | awk '!seen[$1]++ { print $1 }' >"$dir/module-paths"
 grep -q 'iscsi_tcp' "$dir/module-paths" || {
   echo "no iscsi_tcp among the modules of $version" >&2

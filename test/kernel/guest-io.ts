@@ -10,13 +10,20 @@ import { sized } from "../tiers/run-size.ts";
 /** A Linux guest under QEMU without acceleration, which runs scenarios from test/kernel/guest/. */
 
 const cacheFolder = fileURLToPath(new URL("../../.cache/kernel-guest", import.meta.url));
+const cacheFolders = { "cloud-amd64": cacheFolder, amd64: `${cacheFolder}-full` };
 const buildScript = fileURLToPath(new URL("build-guest.sh", import.meta.url));
 const buildMsMax = 600_000;
 /** The limit for a guest that hangs. On an idle machine a run takes a minute or two. */
 const lastsMsMax = 900_000;
 const linesMax = 400;
 
+/** Debian's kernels. The one for clouds is far smaller, but lacks the ALUA device handler. */
+type Kernel = keyof typeof cacheFolders;
+
 export interface Guest {
+  kernel?: Kernel;
+  /** Ends the guest. The reason becomes the last line of its console. */
+  signal?: AbortSignal;
   /** The scenarios to run, in order and in one boot. */
   scenarios: readonly string[];
   /** "HOST:PORT" of portals 1, 2, ... on this machine's loopback. */
@@ -37,8 +44,9 @@ export interface GuestRun {
 }
 
 /** Builds the guest's kernel and initial file system; throws if that fails. */
-export async function buildGuest(): Promise<void> {
-  const built = await runTool("sh", [buildScript, cacheFolder], { timeoutMs: buildMsMax });
+export async function buildGuest(kernel: Kernel = "cloud-amd64"): Promise<void> {
+  const args = [buildScript, cacheFolders[kernel], kernel];
+  const built = await runTool("sh", args, { timeoutMs: buildMsMax });
   if (built.code !== 0) throw new Error(`build-guest.sh: exit ${built.code}: ${built.output}`);
 }
 
@@ -53,10 +61,12 @@ export function runGuest(guest: Guest): Promise<GuestRun> {
       lines.push(line);
       if (lines.length > linesMax) lines.shift();
     };
-    const timer = setTimeout(() => {
-      say(`[not done within ${lastsMsMax} ms: ended]`);
+    const end = (why: unknown) => {
+      say(`[ended: ${why}]`);
       qemu.kill("SIGKILL");
-    }, lastsMsMax);
+    };
+    const timer = setTimeout(end, lastsMsMax, `not done within ${lastsMsMax} ms`);
+    guest.signal?.addEventListener("abort", () => end(guest.signal?.reason));
     createInterface({ input: qemu.stderr }).on("line", say);
     createInterface({ input: qemu.stdout }).on("line", (line) => {
       say(line);
@@ -76,6 +86,7 @@ export function runGuest(guest: Guest): Promise<GuestRun> {
 }
 
 function qemuArgs(guest: Guest): string[] {
+  const folder = cacheFolders[guest.kernel ?? "cloud-amd64"];
   const ports = guest.portals.map((portal) => portal.slice(portal.lastIndexOf(":") + 1));
   const settings = {
     scenarios: guest.scenarios.join(","),
@@ -90,7 +101,7 @@ function qemuArgs(guest: Guest): string[] {
   return [
     ...["-machine", "q35,accel=tcg", "-cpu", "max", "-m", "768", "-smp", "1"],
     ...["-nodefaults", "-nographic", "-no-reboot", "-serial", "stdio"],
-    ...["-kernel", `${cacheFolder}/vmlinuz`, "-initrd", `${cacheFolder}/initrd`],
+    ...["-kernel", `${folder}/vmlinuz`, "-initrd", `${folder}/initrd`],
     ...["-netdev", "user,id=net0", "-device", "virtio-net-pci,netdev=net0,romfile="],
     ...["-append", `console=ttyS0 quiet mitigations=off panic=-1 ${words.join(" ")}`],
   ];

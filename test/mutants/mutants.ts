@@ -16,6 +16,7 @@ import { deletionMutants } from "./deletion-mutants.ts";
 import { flattenMutants } from "./flatten-mutants.ts";
 import { formatMutants } from "./format-mutants.ts";
 import { grantMutants } from "./grant-mutants.ts";
+import { handoverMutants } from "./handover-mutants.ts";
 import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { keptSnapshotMutants } from "./kept-snapshot-mutants.ts";
 import { limitMutants } from "./limit-mutants.ts";
@@ -109,6 +110,7 @@ export const mutants: readonly Mutant[] = [
   ...slotMutants,
   ...dataPathMutants,
   ...compactionMutants,
+  ...handoverMutants,
   ...spaceMutants,
   ...statusMutants,
   ...operatorMutants,

@@ -3,6 +3,7 @@ import { isReachable, type ShardRecord } from "../../brick/cluster/cluster-state
 import { type BrickNumber, KiB } from "../../brick/sizes.ts";
 import type { InputOf } from "../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../control/node/brick-node.ts";
+import { handOverWork, type StopStep } from "../../control/node/planned-stop.ts";
 import {
   decodeRaftMessage,
   encodeRaftMessage,
@@ -179,6 +180,40 @@ export class SimCluster extends SimBricks {
   async takeDown(...bricks: readonly BrickNumber[]): Promise<void> {
     this.crash(...bricks);
     await this.until(() => bricks.every((brick) => this.isDown(brick)));
+  }
+
+  /** Begins a planned stop. With `cut`, the process is killed so long after that step has begun. */
+  beginStop(brick: BrickNumber, cut?: { step: StopStep; afterMs: number }): void {
+    const node = this.node(brick);
+    const end = () => this.node(brick) === node && this.kill(brick);
+    if (cut !== undefined) {
+      this.world.traces.on("brick.stopping", {}, (trace) => {
+        if (trace.brick === brick && trace.fields.step === cut.step)
+          this.world.after(cut.afterMs, end);
+      });
+    }
+    node.platform.clock.soon(() => void handOverWork(node, async () => {}).then(end));
+  }
+
+  /** Stops the bricks in good order, all at once, as SIGTERM does. */
+  async stop(...bricks: readonly BrickNumber[]): Promise<void> {
+    for (const brick of bricks) this.beginStop(brick);
+    await this.until(() => !bricks.some((brick) => this.nodes.has(brick)), 9000);
+  }
+
+  /** Adds a delay to each call of the brick's disk. With infinity, the disk hangs. */
+  sicken(brick: BrickNumber, addedMs: number, forMs: number): void {
+    this.world.machine(brick).disk.sickness = { addedMs, untilMs: this.world.clock.nowMs + forMs };
+  }
+
+  /** For a while, `by` does not hear the brick, and believes that their connection has ended. */
+  suspect(brick: BrickNumber, by: BrickNumber, forMs: number): void {
+    const set = (isOn: boolean) => {
+      this.world.network.set(by, brick, { seemsClosed: isOn });
+      this.hold(brick, by, isOn);
+    };
+    set(true);
+    this.world.after(forMs, () => set(false));
   }
 
   /** Starts the bricks, and waits until they have opened their stores. */

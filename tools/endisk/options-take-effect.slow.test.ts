@@ -152,6 +152,7 @@ const values: Record<string, string> = {
   ADDRESS: "/srv/one /srv/two",
   BACKUP: "60c5cc2c",
   BRICK: "2",
+  CLASS: "ssd hdd",
   DIR: "a b",
   DURATION: "20m 30m",
   FILE: "1.line 2.line",

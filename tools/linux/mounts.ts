@@ -45,3 +45,11 @@ export function mountOf(path: string, mounts: readonly Mount[]): Mount | undefin
   const above = mounts.filter(({ point }) => liesIn(path, point));
   return above.toSorted((a, b) => a.point.length - b.point.length).at(-1);
 }
+
+/** A disk, in the words of its files in /sys. */
+export interface WholeDisk {
+  readonly name: string;
+  readonly vendor: string;
+  readonly model?: string;
+  readonly rotational?: string;
+}

@@ -35,7 +35,8 @@ export class ClusterDebt {
     this.isShort = this.#bricks.some(({ pressure }) => pressure!.short || pressure!.throttled);
     const leaving = leavingForSpace(state);
     this.areWritesThrottled = this.#bricks.some(
-      ({ number, pressure }) => pressure!.throttled && !leaving.has(number),
+      ({ number, pressure, isBypassed }) =>
+        pressure!.throttled && !leaving.has(number) && !isBypassed,
     );
     const used = new Set(Object.values(state.volumes).flatMap(({ shards }) => shards));
     const led = Map.groupBy(used, (shard) => state.shards[shard]?.primary);

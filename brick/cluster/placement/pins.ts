@@ -72,10 +72,10 @@ export function replicasWithPins(state: ClusterState, shard: number, usual: numb
   return pins.length + Math.max(0, usual - domainCount(state, pins));
 }
 
-/** Whether a pinned brick accepts new data now: it is not down, full or draining. */
+/** Whether a pinned brick accepts new data now: it is not down, full, bypassed or draining. */
 export function isPinOpen(state: ClusterState, pin: BrickNumber): boolean {
   const brick = brickOf(state, pin);
-  return brick !== undefined && takesNew(brick);
+  return brick !== undefined && takesNew(brick) && !brick.isBypassed;
 }
 
 /** Whether a pinned brick may fetch what it lacks now. That work leaves hosts their space. */

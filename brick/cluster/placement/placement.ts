@@ -163,13 +163,23 @@ export function repairPlacement(
   first: BrickNumber | null = null,
 ): Placement {
   return cached(state, `repair ${copies} ${first}`, () =>
-    placementOf(state, { copies, eligible: takesNew, spaceOf: freeBytesOf, first }),
+    placementOf(state, {
+      copies,
+      eligible: takesNew,
+      spaceOf: freeBytesOf,
+      comesLast: isBypassed,
+      first,
+    }),
   );
 }
 
 /** Whether the brick accepts new data: it is up, and not full, draining or a spare. */
 export function takesNew(brick: BrickRecord): boolean {
   return brick.status === "up" && canTake(brick);
+}
+
+function isBypassed(brick: BrickRecord): boolean {
+  return brick.isBypassed === true;
 }
 
 function canTake({ reachable, full, spare }: BrickRecord): boolean {
@@ -191,7 +201,7 @@ export function writePlacement(
       copies,
       eligible: (brick) => takesNew(brick) || (isDraining(brick) && canTake(brick)),
       spaceOf: writableBytesOf,
-      comesLast: isDraining,
+      comesLast: (brick) => isDraining(brick) || isBypassed(brick),
       first,
     }),
   );
@@ -243,7 +253,7 @@ export function reservePlacement(state: ClusterState, copies: number): Placement
       copies,
       eligible: ({ status, reachable, spare }) => status === "up" && reachable && !spare,
       spaceOf: writableBytesOf,
-      comesLast: ({ full }) => full,
+      comesLast: (brick) => brick.full || isBypassed(brick),
     }),
   );
 }
@@ -263,7 +273,13 @@ export function replacingOrder(
   const all = reservePlacement(state, copies).orderNear(key, holders);
   const others = all.filter((brick) => !pins.includes(brick));
   others.sort((a, b) => rankOf(a) - rankOf(b));
-  return [...pins, ...spreadOverDomains(state, pins, others)];
+  return [...pins, ...bypassedLast(state, spreadOverDomains(state, pins, others))];
+}
+
+/** Keeps the order, except that bypassed bricks become the last resort (bypass.ts). */
+function bypassedLast(state: ClusterState, order: readonly BrickNumber[]): BrickNumber[] {
+  const rankOf = (brick: BrickNumber) => (brickOf(state, brick)?.isBypassed ? 1 : 0);
+  return order.toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
 /** The bricks near an old chunk's holders that take new data, those with the most space first. */
@@ -275,7 +291,8 @@ export function emptiestOrder(
 ): BrickNumber[] {
   const near = repairPlacement(state, copies).orderNear(key, holders).slice(0, windowBricks);
   const spaces = new Map(near.map((brick) => [brick, spaceOf(brickOf(state, brick)!)]));
-  return near.sort((a, b) => spaces.get(b)! - spaces.get(a)!);
+  near.sort((a, b) => spaces.get(b)! - spaces.get(a)!);
+  return bypassedLast(state, near);
 }
 
 /** Where chunks belong in the long run: by capacity alone, however full the bricks are. */

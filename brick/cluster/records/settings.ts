@@ -4,6 +4,8 @@ export interface ClusterSettings {
   readonly backgroundPercent?: number | undefined;
   /** A brick that has been down for this long counts as lost, and its data is rebuilt elsewhere. */
   readonly lostAfterMs?: number | undefined;
+  /** If false, volumes neither follow their hosts nor spread over the bricks. */
+  readonly balanceVolumes?: boolean | undefined;
 }
 
 export const backgroundPercentDefault = 10;

@@ -7,6 +7,7 @@ import {
   keptVolumes,
 } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
+import { isInWritePath } from "../../cluster/placement/bypass.ts";
 import { takesNew } from "../../cluster/placement/placement.ts";
 import { copiesNeeded, type Redundancy, stays } from "../../cluster/placement/redundancy.ts";
 import { slackBytesOf } from "../../cluster/space-pressure.ts";
@@ -108,7 +109,7 @@ export function hasSlackFor(state: ClusterState, copies: number): boolean {
 export function redundancyNow(state: ClusterState, { copies, pins }: Redundancy): Redundancy {
   return {
     copies: copiesNeeded(state, { copies, degradedWrites: true }),
-    pins: pins.filter((brick) => isReachable(brickOf(state, brick))),
+    pins: pins.filter((brick) => isInWritePath(brickOf(state, brick))),
   };
 }
 

@@ -7,6 +7,7 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../cluster/cluster-state.ts";
+import { shedsVolumes } from "../../cluster/placement/bypass.ts";
 import { mirrorOf, uuidsOf } from "../../cluster/records/mirrors.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -77,7 +78,7 @@ export class Attachments {
       if (held?.epoch !== request.epoch) return;
       // The portal repeats its request until the volume has moved.
       if (this.#gateways.get(request.uuid)?.attached.throttle.delaysMove) return;
-      if (this.#isMine(held, held.epoch)) void this.#handOver(request.uuid, request.to);
+      if (this.#isMine(held, held.epoch)) void this.handOver(request.uuid, request.to);
     });
   }
 
@@ -144,6 +145,12 @@ export class Attachments {
     return isHeld(this.#deps.state(), held);
   }
 
+  /** Whether the attachment with this epoch is still held. */
+  stands(uuid: string, epoch: number): boolean {
+    const held = this.#deps.state().attachments[uuid];
+    return held?.epoch === epoch && this.answers(held);
+  }
+
   isServed(uuid: string): boolean {
     const held = this.#deps.state().attachments[uuid];
     return held !== undefined && this.answers(held);
@@ -174,6 +181,7 @@ export class Attachments {
     const successor = brickOf(state(), to);
     if (successor === undefined || !isReachable(successor)) return false;
     if (held?.brick === to && held.boot === successor.boot) return true;
+    if (shedsVolumes(successor)) return false;
     if (held !== undefined && this.answers(held)) {
       const body = volumeMoveMessage.request.encode({ uuid, epoch: held.epoch, to });
       calls.tell(held.brick, volumeMoveMessage, body);
@@ -202,7 +210,6 @@ export class Attachments {
       else gateway.attached.onState(volume);
     }
     this.#forgetFenced(state);
-    this.#handOverAll(state);
   }
 
   /** Forgets fenced epochs that no attachment uses. That is safe, as epochs are never reused. */
@@ -249,21 +256,8 @@ export class Attachments {
     });
   }
 
-  /** A draining brick hands its volumes over to another brick. */
-  #handOverAll(state: ClusterState): void {
-    if (brickOf(state, this.#deps.self)?.status !== "draining") return;
-    const successor = Object.values(state.bricks).find(
-      ({ status, reachable }) => status === "up" && reachable,
-    );
-    if (successor === undefined) return;
-    // Scan attachments, not gateways: a volume unused since it was attached has no gateway.
-    for (const [uuid, held] of Object.entries(state.attachments)) {
-      if (this.#isMine(held, held.epoch)) void this.#handOver(uuid, successor.number);
-    }
-  }
-
   /** Stops accepting commands, drains those in flight, and moves the volume or its mirror. */
-  async #handOver(uuid: string, to: BrickNumber): Promise<void> {
+  async handOver(uuid: string, to: BrickNumber): Promise<void> {
     if (this.#handingOver.has(uuid) || this.#closed) return;
     const mirror = mirrorOf(this.#deps.state(), uuid);
     const stopped = mirror === undefined ? [uuid] : uuidsOf(mirror);

@@ -73,7 +73,7 @@ export class BrickLatency {
 
   /**
    * The hedging delay for a write. An extra copy takes space permanently and flushes are slow under
-   * load, so only a brick that seems to hang is bypassed.
+   * load, so only a brick that seems to hang is hedged.
    */
   writeHedgeAfterMs(brick: BrickNumber): number {
     return Math.max(writeHedgeMsMin, 4 * this.hedgeAfterMs(brick));

@@ -188,6 +188,7 @@ export class ChunkReader {
 
   #rank(brick: BrickNumber, nowMs: number): number {
     const { self, health } = this.#context;
+    if (this.#context.state().bricks[brick]?.isBypassed) return 3;
     if (brick === self && !health.isBusy(brick)) return 0;
     return health.isSlow(brick, nowMs) ? 2 : 1;
   }

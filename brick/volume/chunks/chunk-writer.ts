@@ -156,7 +156,7 @@ export interface StoreHandle {
 /**
  * Replicates chunks in parallel to as many bricks as the volume requires: usually the local brick
  * and the first ones in the key's placement order, each in a different failure domain. Full,
- * failing and slow bricks are bypassed. The exception is a volume's pinned brick, which is awaited
+ * failing and slow bricks are skipped. The exception is a volume's pinned brick, which is awaited
  * unless it is full or down: it holds a replica of the map, so the write waits for it anyway.
  *
  * Chunks started in the same event-loop turn share one message per brick, but complete separately.
@@ -265,7 +265,7 @@ export class ChunkWriter {
     else if (pin !== null && storing.isLate()) this.#askAgainSoon(storing);
   }
 
-  /** The bricks that have the chunk or are expected to. Those bypassed by a hedge do not count. */
+  /** The bricks that have the chunk or are expected to. Those replaced by a hedge do not count. */
   #expected({ stored, asked }: Storing): BrickNumber[] {
     const { bricks } = this.#context.state();
     const expected = [...stored];
@@ -334,7 +334,8 @@ export class ChunkWriter {
     for (const brick of order) {
       if (storing.stored.includes(brick)) continue;
       if (storing.asked.some((asked) => asked.brick === brick)) continue;
-      if (!health.isSlow(brick, nowMs)) return brick;
+      const { isBypassed } = brickOf(this.#context.state(), brick)!;
+      if (!isBypassed && !health.isSlow(brick, nowMs)) return brick;
       slow ??= brick;
     }
     return slow;
@@ -497,6 +498,13 @@ export class ChunkWriter {
     });
   }
 
+  #isOverdue({ brick, sinceMs }: Asked, nowMs: number): boolean {
+    if (brickOf(this.#context.state(), brick)?.isBypassed) return true;
+    // Do not hedge a throttled put: an extra copy would take space just when it is scarce.
+    if (this.#mayHoldBack(brick)) return false;
+    return nowMs - sinceMs >= this.#context.health.writeHedgeAfterMs(brick);
+  }
+
   #checkDeadlines(): void {
     const nowMs = this.#context.platform.clock.nowMs();
     const state = this.#context.state();
@@ -507,9 +515,7 @@ export class ChunkWriter {
       let mustAdvance = stateIsNew;
       for (const asked of storing.asked) {
         if (asked.state !== "waiting") continue;
-        if (nowMs - asked.sinceMs < this.#context.health.writeHedgeAfterMs(asked.brick)) continue;
-        // Do not hedge a throttled put: an extra copy would take space just when it is scarce.
-        if (this.#mayHoldBack(asked.brick)) continue;
+        if (!this.#isOverdue(asked, nowMs)) continue;
         // No other brick can take the place of a pinned brick.
         if (asked.brick === this.#missingPin(storing)) continue;
         // Without another brick to ask, keep waiting for this one.

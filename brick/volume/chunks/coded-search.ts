@@ -49,7 +49,10 @@ export class CodedSearch {
     this.#done = done;
     const { holders } = chunk;
     const isSlow = (index: number) =>
-      Number(health.isSlow(holders[index]!, platform.clock.nowMs()));
+      Number(
+        state().bricks[holders[index]!]?.isBypassed ??
+          health.isSlow(holders[index]!, platform.clock.nowMs()),
+      );
     this.#unasked = [...holders.keys()]
       .filter((index) => isReachable(state().bricks[String(holders[index])]))
       .sort((a, b) => isSlow(a) - isSlow(b));

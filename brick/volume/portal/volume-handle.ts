@@ -95,6 +95,8 @@ export class VolumeHandle extends VolumeCommands<VolumeTask> implements Volume {
         const target = { at: place.at, uuid, task, portal };
         const result = await deps.forward.run(target, command);
         if (result !== "elsewhere") return result;
+        // The news of the move may have come before this answer.
+        if (!deps.attachments.stands(uuid, place.at.epoch)) continue;
       }
       deps.noteWaitForGateway(uuid, sinceMs);
       if (!task?.cancelled) await deps.changed(deadlineMs);

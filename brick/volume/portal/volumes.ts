@@ -162,10 +162,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       calls,
       timeoutMs: this.#options.operationDeadlineMs + forwardSlackMs,
       waiting: (uuid, sinceMs) => this.noteWaitForGateway(uuid, sinceMs),
-      stands: (uuid, epoch) => {
-        const held = deps.state().attachments[uuid];
-        return held?.epoch === epoch && this.attachments.answers(held);
-      },
+      stands: (uuid, epoch) => this.attachments.stands(uuid, epoch),
     });
     this.#forwarded = new ForwardService(platform, calls, (uuid, epoch) =>
       this.attachments.serving(uuid, epoch),

@@ -61,6 +61,7 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
     failuresMax: failuresMaxOf(bricks),
     counts: { volumes: volumes.length, bricks: bricks.length, hosts: hostCount },
     rebalance: state.rebalance,
+    balanceVolumes: state.settings?.balanceVolumes ?? true,
     discoveryUser: state.discoveryChap?.user,
     jobs,
     events: newestEvents(reports),
@@ -92,6 +93,7 @@ export function projectOverview(
   const hosts = hostViews(state, reports.activity).length;
   return {
     ...{ clusterId, brick, build, space, failuresMax, rebalance, volumes },
+    balanceVolumes: status.balanceVolumes,
     health: healthOf({ problems, dataIsSafe: health.dataIsSafe }, { ...status, volumes }),
     traffic: totalTraffic(volumes.map(({ traffic }) => traffic)),
     counts: { volumes: volumes.length, bricks: bricks.length, hosts },

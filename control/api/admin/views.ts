@@ -2,6 +2,7 @@ import {
   type BrickRecord,
   type ClusterState,
   type DeletedVolume as DeletedRecord,
+  isHeld,
   keptVolumes,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
@@ -14,6 +15,7 @@ import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
+import { brickConditionOf } from "../../health/bricks/disk-problems.ts";
 import { codingOf } from "../../health/volumes/coding.ts";
 import { pinnedCopyOf } from "../../health/volumes/pinned-copy.ts";
 import { conditionFinder } from "../../health/volumes/volume-conditions.ts";
@@ -178,6 +180,10 @@ export function brickView(
     ...{ number, uuid, status, reachable, voter, boot, full, spare },
     leader: control.leader() === number,
     rebalancing: brick.rebalancing,
+    condition: brickConditionOf(brick),
+    bypassed: brick.isBypassed,
+    deviceClass: brick.deviceClass,
+    servedVolumes: servedCount(control.state(), number),
     capacityBytes: (stats ?? brick).capacityBytes,
     usedBytes: (stats ?? brick).usedBytes,
     job: jobs.find((job) => job.brick === number),
@@ -199,6 +205,20 @@ export function brickView(
     apiAddress: brick.apiAddress,
     peerAddress: brick.peerAddress,
   };
+}
+
+/** A cache, because a list of bricks asks for each of them. */
+const servedByBrick = new WeakMap<ClusterState, Map<number, unknown[]>>();
+
+function servedCount(state: ClusterState, number: number): number {
+  if (!servedByBrick.has(state)) {
+    const held = Object.values(state.attachments).filter((it) => isHeld(state, it));
+    servedByBrick.set(
+      state,
+      Map.groupBy(held, ({ brick }) => brick),
+    );
+  }
+  return servedByBrick.get(state)!.get(number)?.length ?? 0;
 }
 
 /** Builds the chunk statistics. `sum` totals one counter over the bricks to be included. */

@@ -26,7 +26,9 @@ const settings = z.object({
     "the share of a brick's time for background work while hosts are busy",
   ),
   lostAfterSeconds: about(lostAfterSeconds, "a brick that is down this long counts as lost"),
+  balanceVolumes: overview.shape.balanceVolumes,
 });
+export type Settings = z.infer<typeof settings>;
 
 const trace = z.object({
   name: z.string(),
@@ -36,12 +38,13 @@ const trace = z.object({
   lastAt: z.string(),
 });
 
-async function showSettings(admin: Admin): Promise<z.infer<typeof settings>> {
+async function showSettings(admin: Admin): Promise<Settings> {
   const {
     backgroundPercent = backgroundPercentDefault,
     lostAfterMs = admin.node.control.timing.permanentAfterMs,
+    balanceVolumes = true,
   } = (await admin.fresh()).settings ?? {};
-  return { backgroundPercent, lostAfterSeconds: Math.ceil(lostAfterMs / 1000) };
+  return { backgroundPercent, lostAfterSeconds: Math.ceil(lostAfterMs / 1000), balanceVolumes };
 }
 
 export const clusterRoutes = {

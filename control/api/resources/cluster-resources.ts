@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { deviceClasses } from "../../../brick/cluster/brick-reports.ts";
 import { roles } from "../../../brick/cluster/records/accounts.ts";
 import { chapAlgorithms } from "../../../brick/cluster/records/initiator-records.ts";
 import { rebalanceModes } from "../../../brick/cluster/records/settings.ts";
@@ -169,6 +170,7 @@ export const overview = z
     failuresMax: about(count, "how many bricks may be down at a time before the cluster stops"),
     counts: z.object({ volumes: count, bricks: count, hosts: count }),
     rebalance: about(z.enum(rebalanceModes), "when data moves to new bricks"),
+    balanceVolumes: about(z.boolean(), "volumes follow their hosts, and spread over the bricks"),
     discoveryUser: about(z.string().optional(), "CHAP user of every discovery session, if set"),
     portals: about(z.array(portal).optional(), "for a project, in place of the bricks"),
     jobs: z.array(job),
@@ -326,6 +328,13 @@ export const brick = z
     spare: about(z.boolean(), "it stays empty until another brick is lost"),
     witness: about(z.boolean(), "it only votes: a spare that is never used"),
     rebalancing: about(z.boolean(), "data moves to it, because it is emptier than the others"),
+    condition: about(
+      z.enum(["disk_hung", "disk_slow", "stopping", "stopped"]).optional(),
+      "its disk is sick, or it was told to stop",
+    ),
+    bypassed: about(z.literal(true).optional(), "it is up, but writes go on without it"),
+    deviceClass: about(z.enum(deviceClasses).optional(), "absent if it is unknown"),
+    servedVolumes: about(count, "how many volumes it serves"),
     capacityBytes: bytes,
     usedBytes: bytes,
     job: about(job.optional(), "the progress of its drain or rebalancing"),

@@ -152,6 +152,8 @@ function sampleBrick(number: number, used: number): Brick {
     spare: false,
     witness: false,
     rebalancing: false,
+    deviceClass: "ssd",
+    servedVolumes: 0,
     capacityBytes: inTib(8),
     usedBytes: inTib(used),
     memoryBytes: (300 + number * 9) * 1024 ** 2,
@@ -227,6 +229,7 @@ export function sampleCluster(): SampleCluster {
       traffic: trafficOf(122, 107, 0.6),
       counts: { volumes: list.length, bricks: bricks.length, hosts: 11 },
       rebalance: "idle",
+      balanceVolumes: true,
       // Jobs of this kind report no byte counts.
       jobs: [{ kind: "verify", state: "running", what: "verifying repository offsite" }],
       events,

@@ -12,6 +12,7 @@ import {
   causesOf,
   type Finding,
   type HealthInput,
+  latencyOf,
   linkOf,
   notedAt,
   processorOf,
@@ -28,8 +29,12 @@ const waysToStart = "the machine's service or pod, or `endisk brick --data DIR`"
 /** Problems of bricks that are down, lost, draining or joining. */
 export function absenceProblems(facts: HealthInput): Finding[] {
   const bricks = Object.values(facts.state.bricks);
+  const hung = bricks.filter(
+    ({ status, impairment }) => status === "down" && impairment === "hung",
+  );
+  const groups = downTogether(bricks.filter((brick) => !hung.includes(brick)));
   return [
-    ...downTogether(bricks).map((down) => downProblem(facts, down)),
+    ...[...groups, ...hung.map((brick) => [brick])].map((down) => downProblem(facts, down)),
     ...bricks.flatMap(
       (brick) => leavingProblem(facts, brick) ?? arrivalProblem(facts, brick) ?? [],
     ),
@@ -54,13 +59,14 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
   const numbers = down.map(({ number }) => number).sort((a, b) => a - b);
   const sinceMs = Math.min(...down.map(({ downSinceMs }) => downSinceMs));
   const lostIn = durationText(permanentAfterMs - (state.clusterTimeMs - sinceMs));
-  const [stay, them, their] =
-    down.length === 1 ? ["it stays", "it", "its"] : ["they stay", "them", "their"];
+  const [stay, them, their, were] =
+    down.length === 1 ? ["it stays", "it", "its", "was"] : ["they stay", "them", "their", "were"];
+  const isPlanned = down.every(({ isStopping }) => isStopping);
   const named = bricksText(numbers);
   const starved = down.filter(({ health }) => health.isStarved).map(({ number }) => number);
   const start = `start ${them} again, by ${waysToStart}`;
   const revive =
-    starved.length === 0
+    starved.length === 0 || isPlanned
       ? start
       : `${bricksText(starved)} got too little processor time and may still run: ${starvationAdvice}; otherwise ${start}`;
   const waits = numbers.every((number) => isAwaited(state, number))
@@ -69,11 +75,12 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
   return {
     code: "brick_down",
     subject: named,
-    what: `${named} ${isAre(numbers.length)} down`,
+    what: isPlanned ? `${named} ${were} stopped` : `${named} ${isAre(numbers.length)} down`,
     sinceMs: wallOf(facts, sinceMs),
     doing: [...serviceTexts(state, numbers), waits].join("; "),
     advice: `${revive}; ${giveUpText(state, numbers)}`,
     isCause: causesOf(numbers),
+    because: numbers.map(latencyOf),
   };
 }
 
@@ -169,13 +176,14 @@ function drainingDown(facts: HealthInput, brick: BrickRecord): Finding {
   return {
     code: "brick_down",
     subject: `brick ${number}`,
-    what: `brick ${number} is down while it is being drained`,
+    what: `brick ${number} ${brick.isStopping ? "was stopped" : "is down"} while it is being drained`,
     sinceMs: wallOf(facts, downSinceMs),
     doing: copyingText(facts, brick, limit),
     advice: moving
       ? (limit?.advice ?? `wait, or start brick ${number} again, by ${waysToStart}`)
       : `\`endisk brick remove ${number}\``,
     isCause: causesOf([number]),
+    because: [latencyOf(number)],
   };
 }
 
@@ -202,6 +210,6 @@ function arrivalProblem(facts: HealthInput, brick: BrickRecord): Finding | null 
     doing: "if the leader does not hear from it either, it is declared down and others take over",
     advice: "wait a few seconds; if it persists, check the network between the bricks",
     isCause: causesOf([number]),
-    because: [processorOf(number), linkOf(number)],
+    because: [latencyOf(number), processorOf(number), linkOf(number)],
   };
 }

@@ -1,4 +1,16 @@
-import { diskOf, type Finding, type HealthInput } from "../health-input.ts";
+import { type BrickRecord, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { durationText } from "../../../brick/metrics/duration-text.ts";
+import type { Brick } from "../../api/resources/cluster-resources.ts";
+import { sickDiskText } from "../../state/bricks/event-rules-bricks.ts";
+import { bricksText, isAre } from "../../state/counted-text.ts";
+import {
+  causesOf,
+  diskOf,
+  type Finding,
+  type HealthInput,
+  latencyOf,
+  notedAt,
+} from "../health-input.ts";
 
 /** An SSD counts as worn when it has used this much of its rated endurance. */
 const wornPercent = 90;
@@ -26,4 +38,76 @@ export function diskProblems({ stats }: HealthInput): Finding[] {
       return [{ ...common, code: "disk_worn", what, advice }];
     }),
   );
+}
+
+/** A brick that is down keeps its last impairment, but only a hang explains why it is down. */
+export function brickConditionOf(brick: BrickRecord): Brick["condition"] {
+  const { status, impairment, isStopping } = brick;
+  if (status === "failed" || status === "removed") return undefined;
+  if (impairment === "hung") return "disk_hung";
+  if (isStopping) return isReachable(brick) ? "stopping" : "stopped";
+  return impairment === "slow" && isReachable(brick) ? "disk_slow" : undefined;
+}
+
+/** Reports the disks that hang or are slow. */
+export function sickDiskProblems(facts: HealthInput): Finding[] {
+  return Object.values(facts.state.bricks).flatMap((brick) => {
+    const code = brickConditionOf(brick);
+    if (code !== "disk_hung" && code !== "disk_slow") return [];
+    const { number } = brick;
+    const subject = `brick ${number}`;
+    const { doing, remedy, labels = [] } = outlookOf(facts, brick);
+    return {
+      code,
+      subject,
+      what: sickDiskText(brick),
+      sinceMs: notedAt(facts, code, subject),
+      doing,
+      advice: `check the disk's load, \`dmesg\` and \`endisk disk-health\` on its machine; ${remedy}`,
+      isCause: [...labels, latencyOf(number), ...causesOf([number])],
+    };
+  });
+}
+
+function outlookOf({ permanentAfterMs }: HealthInput, brick: BrickRecord) {
+  if (!isReachable(brick)) {
+    return {
+      doing: `the brick counts as down until its disk answers, and as lost after ${durationText(permanentAfterMs)}`,
+      remedy: `then restart the brick; if the disk is dead: \`endisk brick remove ${brick.number} --lost\``,
+    };
+  }
+  if (brick.isBypassed) {
+    return {
+      doing:
+        "writes bypass the brick, and get all their copies on others; it returns once its disk has been well for a while",
+      remedy: `if it persists, \`endisk brick drain ${brick.number}\` and replace the disk`,
+      labels: ["bypassed brick"],
+    };
+  }
+  return {
+    doing: "writes still wait for the brick, because they need its copy",
+    remedy: `start or add another brick, or stop this one if \`endisk brick can-stop ${brick.number}\` agrees`,
+    labels: ["awaited disk"],
+  };
+}
+
+/** Reports data on both flash and spinning disks. A brick of unknown class counts as neither. */
+export function classProblems(
+  bricks: readonly Pick<Brick, "number" | "status" | "spare" | "deviceClass">[],
+): Finding[] {
+  const used = bricks.filter(({ status, spare }) => !spare && ["up", "down"].includes(status));
+  const spinning = used.filter((it) => it.deviceClass === "hdd").map(({ number }) => number);
+  if (spinning.length === 0 || !used.some((it) => it.deviceClass === "ssd")) return [];
+  return [
+    {
+      code: "classes_mixed",
+      subject: "cluster",
+      what: `${bricksText(spinning)} ${isAre(spinning.length)} on spinning disks, and others on flash`,
+      sinceMs: 0,
+      doing:
+        "placement ignores the class, and a small write waits for its slowest replica, so any volume may run at the speed of spinning disks",
+      advice:
+        "drain the spinning disks if small writes matter; `--device-class` corrects a wrong class",
+    },
+  ];
 }

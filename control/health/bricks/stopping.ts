@@ -85,10 +85,11 @@ export function isRecovered(facts: Facts): boolean {
   );
 }
 
-/** The bricks that count as up but did not answer. They may have stopped a moment ago. */
+/** The bricks that count as up but did not answer, are stopping, or cannot write. */
 function silentBricks({ state, stats }: Facts): BrickNumber[] {
   return Object.values(state.bricks)
-    .filter((brick) => isReachable(brick) && !stats.has(brick.number))
+    .filter((brick) => isReachable(brick))
+    .filter((it) => !stats.has(it.number) || it.isStopping || it.impairment === "hung")
     .map(({ number }) => number);
 }
 

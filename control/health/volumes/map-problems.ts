@@ -136,7 +136,7 @@ function short(facts: HealthInput): Finding[] {
     what: `${of(shards.length, facts)} short of replicas: fewer than ${wanted} complete ones are running`,
     doing,
     advice: `${action}; another failure could make these shards unavailable`,
-    because: causesIn(state, shards),
+    because: [...causesIn(state, shards), "bypassed brick"],
   } as const;
   return [onMap(problem, oldest(facts, shards))];
 }

@@ -38,6 +38,7 @@ test("an incomplete pinned copy is a job that reports its progress and what stal
   assert.equal(job!.leftSeconds, 6);
   assert.equal(job!.waitsFor, undefined);
   const cases = [
+    [{ impairment: "slow", isBypassed: true }, /^brick 3 is bypassed/],
     [{ full: true }, /^brick 3 is full: free some space there, or choose another brick/],
     [{ status: "down", reachable: false }, /^brick 3 must be up/],
     [{ status: "failed", reachable: false }, /^brick 3 counts as lost/],

@@ -71,6 +71,7 @@ function waitsFor(state: ClusterState, pin: BrickNumber): string {
     return `brick ${pin} counts as lost: start it, ${another}`;
   }
   if (!brick.reachable) return `brick ${pin} must be up; its pinned copy then catches up`;
+  if (brick.isBypassed) return `brick ${pin} is bypassed: check its disk, ${another}`;
   if (brick.full) return `brick ${pin} is full: free some space there, ${another}`;
   return mayGrowOn(state, pin)
     ? ""

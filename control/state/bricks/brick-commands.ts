@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { type BrickHealth, deferredBranchesMax } from "../../../brick/cluster/brick-reports.ts";
-import { brokenLinksMax } from "../../../brick/cluster/broken-links.ts";
+import type { BrickHealth } from "../../../brick/cluster/brick-reports.ts";
 import {
   type BrickRecord,
   brickOf,
@@ -36,8 +35,9 @@ import {
   withDamaged,
   withInterruption,
 } from "../shards/shard-commands.ts";
-import { address, failureDomain, machineName, reachableAddress } from "../values.ts";
+import { address, failureDomain, reachableAddress } from "../values.ts";
 import { withoutPinsOn } from "../volumes/pin-commands.ts";
+import { brickFacts, brickHealth, spacePressure } from "./brick-schema.ts";
 import { withGrowth, withSubstitute } from "./growth.ts";
 import { withoutSecretHolder } from "./secret-commands.ts";
 
@@ -50,48 +50,6 @@ export const noHealth: BrickHealth = {
   isStarved: false,
 };
 const brickNumberMax = 65_535;
-const branchList = z.array(counter).max(deferredBranchesMax).readonly();
-
-/** What a brick reports about itself. */
-export const brickFacts = {
-  uuid: id128,
-  boot: counter,
-  /** A random id for each start. It tells apart two copies of a brick with the same boot number. */
-  incarnation: z.string().max(64),
-  peerAddress: reachableAddress,
-  portalAddress: address,
-  apiAddress: reachableAddress,
-  domain: failureDomain,
-  machine: z.object({ name: machineName, kernel: id128 }).optional(),
-  capacityBytes: counter,
-};
-
-export const spacePressure = z.object({
-  reserveBytes: counter,
-  storedBytes: counter,
-  deadBytes: counter,
-  hiddenBytes: counter,
-  debtBytes: counter.optional(),
-  lastSweptBytes: counter,
-  short: z.boolean(),
-  throttled: z.boolean(),
-  reclaiming: z.boolean(),
-  outOfSpace: z.boolean(),
-  ignoresReleases: z.boolean().optional(),
-  counting: z.boolean().optional(),
-  fileSystem: z.object({ id: z.string().max(64), wantedBytes: counter }).optional(),
-});
-
-/** A brick's health since its start. `BrickHealth` explains the fields. */
-export const brickHealth = z.object({
-  corruptChunks: counter,
-  repairPending: counter,
-  deferredBranches: branchList.or(z.literal("any")).optional(),
-  balanced: z.object({ goal: z.string().max(16), shardCount: counter }).optional(),
-  keysLacking: counter,
-  brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),
-  isStarved: z.boolean(),
-});
 
 export const brickCommands = {
   /** Admits a new brick and assigns its number. `tokenHash` is the SHA-256 of its join token. */
@@ -283,11 +241,13 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
     return refuse(state, "no_change", `brick ${number} has announced boot ${boot} already`);
   }
   const restarted = boot !== brick.boot;
-  const { rolledBackBoot, machine } = command;
+  const { rolledBackBoot, machine, deviceClass } = command;
+  const { deviceClass: _class, isStopping: _stopping, impairment: _impairment, ...kept } = brick;
   const others = Object.values(state.bricks).filter((other) => other !== brick);
   const isRolledBack = rolledBackBoot !== undefined && rolledBackBoot !== brick.rolledBack?.boot;
   const announced: BrickRecord = {
-    ...brick,
+    ...kept,
+    ...(deviceClass && { deviceClass }),
     ...(isRolledBack && { rolledBack: { boot: rolledBackBoot, isRefilled: false } }),
     status: brick.status === "draining" ? "draining" : "up",
     reachable: true,
@@ -363,6 +323,8 @@ function brickUp(state: ClusterState, { number, boot }: CommandOf<"brickUp">): A
   if (brick === undefined) return unknownBrick(state, "mark up", number);
   if (boot !== brick.boot) return otherBoot(state, brick, boot);
   if (isReachable(brick)) return refuse(state, "no_change", `brick ${number} is up already`);
+  // The keepalive was sent before the brick gave up its lease.
+  if (brick.isStopping) return refuse(state, "not_now", `brick ${number} has stopped`);
   if (brick.status !== "down" && brick.status !== "draining") {
     const message = `brick ${number} is ${brick.status}; only a down or draining brick comes up without announcing itself`;
     return refuse(state, "not_now", message);
@@ -585,7 +547,7 @@ export function setVoter(state: ClusterState, command: CommandOf<"setVoter">): A
   return done(withBrick(state, { ...brick, voter }));
 }
 
-function withBrick(state: ClusterState, brick: BrickRecord): ClusterState {
+export function withBrick(state: ClusterState, brick: BrickRecord): ClusterState {
   return { ...state, bricks: { ...state.bricks, [brick.number]: brick } };
 }
 

@@ -39,6 +39,7 @@ export function brickEvents(
         ...presenceEvents(old, brick, after),
         ...changeEvents(old, brick),
         ...spaceEvents(old, brick),
+        ...diskEvents(old, brick),
       );
   }
   events.push(...linkEvents(before, after));
@@ -122,8 +123,7 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
     }
   }
   if (isReachable(old) && !isReachable(brick) && status !== "removed") {
-    const text = `brick ${number} is down: it does not respond, and its lease has expired`;
-    events.push(onBrick(number, "brick_down", text, "warning"));
+    events.push(wentDown(brick));
   } else if (!isReachable(old) && isReachable(brick)) {
     const first = old.status === "joining";
     const text = first
@@ -154,6 +154,30 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
     events.push(onBrick(number, "voter_changed", text));
   }
   return events;
+}
+
+function wentDown({ number, isStopping, impairment }: BrickRecord): EventDraft {
+  if (isStopping) return onBrick(number, "brick_down", `brick ${number} was stopped`);
+  const why =
+    impairment === "hung" ? "its disk hangs" : "it does not respond, and its lease has expired";
+  return onBrick(number, "brick_down", `brick ${number} is down: ${why}`, "warning");
+}
+
+export function sickDiskText({ number, impairment }: BrickRecord): string {
+  const symptom = impairment === "hung" ? "hangs" : "is far slower than its peers";
+  return `the disk of brick ${number} ${symptom}`;
+}
+
+function diskEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
+  const { number, impairment, isBypassed } = brick;
+  // A restart clears the impairment, but says nothing about the disk.
+  if (impairment === old.impairment || brick.boot !== old.boot) return [];
+  if (impairment === "hung" || impairment === "slow") {
+    const text = `${sickDiskText(brick)}: writes ${isBypassed ? "bypass it" : "need its copy, and wait"}`;
+    return [onBrick(number, `disk_${impairment}`, text, "warning")];
+  }
+  if (impairment === "disconnected" || old.impairment === "disconnected") return [];
+  return [onBrick(number, "disk_recovered", `the disk of brick ${number} is well again`)];
 }
 
 function spaceEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {

@@ -139,6 +139,7 @@ function takersOf(state: ClusterState, gateway: BrickNumber | null): BrickNumber
     number === gateway ? 0 : ((backups.get(number) ?? 0) + 1) / Math.max(1, capacityBytes);
   return Object.values(state.bricks)
     .filter((brick) => brick.status === "up" && !brick.spare && !isOutOfSpace(brick))
+    .filter(({ isBypassed }) => !isBypassed)
     .sort((a, b) => loadOf(a) - loadOf(b) || a.number - b.number)
     .map(({ number }) => number);
 }

@@ -69,6 +69,8 @@ export class VerifiedLoad {
   readonly #history: SectorHistory;
   /** Sectors with a command in flight. */
   readonly #busy: Uint8Array;
+  /** When each command in flight was sent, by its first sector. */
+  readonly #sentMs = new Map<number, number>();
   readonly #firstSector: number;
   readonly report: LoadReport = {
     writes: 0,
@@ -109,10 +111,10 @@ export class VerifiedLoad {
     this.#workers = Array.from({ length: this.#options.depth }, () => this.#work());
   }
 
-  /** The longest I/O stall or command latency since the last call, including a current stall. */
+  /** The longest I/O stall or command latency since the last call, including current ones. */
   takePauseMs(): number {
     const { report } = this;
-    const presentMs = performance.now() - this.#succeededMs;
+    const presentMs = performance.now() - Math.min(this.#succeededMs, ...this.#sentMs.values());
     const pauseMs = Math.max(report.longestPauseMs, report.longestCommandMs, presentMs);
     report.longestPauseMs = 0;
     report.longestCommandMs = 0;
@@ -290,6 +292,7 @@ export class VerifiedLoad {
     const bytes = count * taggedSectorBytes;
     const offset = this.#offsetOf(first);
     const startedMs = performance.now();
+    this.#sentMs.set(first, startedMs);
     try {
       const result = await session.command(
         transferCdb(operation, offset, bytes),
@@ -300,6 +303,8 @@ export class VerifiedLoad {
       return result;
     } catch {
       return null;
+    } finally {
+      this.#sentMs.delete(first);
     }
   }
 

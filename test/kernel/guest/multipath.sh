@@ -2,34 +2,7 @@
 # the brick of the path in use dies and stays away; I/O goes on through the other path.
 iqn=${targets}disk1
 
-# No udevd runs here: multipathd finds in udev's records that the disks are ready for use.
-record_disks() {
-  mkdir -p /run/udev/data
-  for disk in $(disks); do
-    # "naa.600..." of page 83h; scsi_id writes its kind, 3, before it.
-    wwid=$(cut -c5- "/sys/block/$disk/device/wwid")
-    printf 'I:1\nE:ID_SERIAL=3%s\nE:ID_WWN=0x%s\n' "$wwid" "$wwid" \
-      >"/run/udev/data/b$(cat "/sys/block/$disk/dev")"
-  done
-}
-
-paths() {
-  multipathd show paths format "%d %t %T %p" | tail -n +2
-}
-
-# paths_are COUNT STATE
-paths_are() {
-  paths
-  [ "$(paths | grep -c " $2 ")" = "$1" ]
-}
-
-start_multipathd() {
-  record_disks
-  DM_DISABLE_UDEV=1 multipathd -d -v2 >/tmp/multipathd.log 2>&1 &
-  until_true paths_are 2 "active ready" || return 1
-  device=/dev/mapper/mpatha
-  [ -b "$device" ]
-}
+. /scenarios/paths.sh
 
 # The path of the highest priority, and the portal it goes through.
 portal_in_use() {
@@ -51,7 +24,7 @@ for number in 1 2; do
   step "multipath: log in at portal $number" login "$number" \
     node.session.timeo.replacement_timeout=3
 done
-step "multipath: multipathd joins both paths" start_multipathd
+step "multipath: multipathd joins both paths" start_multipathd 2
 step "multipath: one path is better than the other" until_true priorities_differ
 step "multipath: which path is in use" portal_in_use
 step "multipath: mkfs" make_fs xfs

@@ -78,6 +78,10 @@ export class Convergence {
     return (
       world.network.isParted() ||
       bricks.some((brick) => !starting.has(brick) || world.machine(brick).isFrozen) ||
+      // A disk that has hung must be well for a while before its replicas return.
+      Object.values(this.#cluster.anyNode()?.control.state().bricks ?? {}).some(
+        (it) => it.impairment === "hung",
+      ) ||
       this.#isDisturbed()
     );
   }

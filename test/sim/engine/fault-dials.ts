@@ -51,6 +51,12 @@ export interface MoreDials {
   readonly olderCopyEveryMs: number;
   /** Chance that no other fault follows a partition until the cluster is healthy. */
   readonly calmChance: number;
+  /** Interval of planned stops. Half of them are killed at one of their steps. */
+  readonly stopEveryMs: number;
+  /** Interval at which the leader wrongly believes that a brick's connection has ended. */
+  readonly suspicionEveryMs: number;
+  /** Interval at which a disk hangs or becomes very slow. */
+  readonly sickDiskEveryMs: number;
 }
 
 export const dialGroups = [
@@ -63,6 +69,7 @@ export const dialGroups = [
   "machines",
   "codes",
   "projects",
+  "handover",
 ] as const;
 export type DialGroup = (typeof dialGroups)[number];
 
@@ -107,6 +114,13 @@ export function drawMoreDials(prng: Prng, groups: ReadonlySet<DialGroup>): MoreD
     calmChance: prng.pick([0, 0.5, 1]),
     halfOpenChance: groups.has("network") ? prng.pick([0, 0.3, 1]) : 0,
     olderCopyEveryMs: draw("damage", 0.5, 10_000, 60_000),
+    ...(groups.has("handover")
+      ? {
+          stopEveryMs: draw("handover", 0.7, 5_000, 60_000),
+          suspicionEveryMs: draw("handover", 0.6, 5_000, 60_000),
+          sickDiskEveryMs: draw("handover", 0.6, 10_000, 120_000),
+        }
+      : { stopEveryMs: never, suspicionEveryMs: never, sickDiskEveryMs: never }),
   };
 }
 

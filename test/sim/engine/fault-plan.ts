@@ -1,5 +1,7 @@
 import type { Prng } from "../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import type { BrickNode } from "../../../control/node/brick-node.ts";
+import { type StopStep, stopSteps } from "../../../control/node/planned-stop.ts";
 import type { LinkDials } from "../platform/sim-network.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import type { Convergence } from "./convergence.ts";
@@ -20,6 +22,9 @@ export interface FaultCounts {
   halfOpen: number;
   freezes: number;
   wallJumps: number;
+  stops: number;
+  suspicions: number;
+  sickDisks: number;
 }
 
 const superviseEveryMs = 1_000;
@@ -42,11 +47,16 @@ export class FaultInjector {
     halfOpen: 0,
     freezes: 0,
     wallJumps: 0,
+    stops: 0,
+    suspicions: 0,
+    sickDisks: 0,
   };
   readonly #cluster: SimCluster;
   readonly #prng: Prng;
   readonly #dials: FaultDials;
   readonly #convergence: Calm;
+  readonly #stopping = new Set<BrickNumber>();
+  #sickUntilMs = 0;
   #stopped = false;
 
   constructor(cluster: SimCluster, prng: Prng, dials: FaultDials, convergence: Calm) {
@@ -80,6 +90,9 @@ export class FaultInjector {
     this.#again(dials.bridgeEveryMs, () => this.partitions.bridge());
     this.#again(dials.clogEveryMs, () => this.#clog());
     this.#again(dials.wallJumpEveryMs, () => this.#jumpWall());
+    this.#again(dials.stopEveryMs, () => this.#stop());
+    this.#again(dials.suspicionEveryMs, () => this.#suspect());
+    this.#again(dials.sickDiskEveryMs, () => this.#sicken());
   }
 
   /** Ends all faults: the network heals and every brick is started. */
@@ -130,11 +143,64 @@ export class FaultInjector {
     this.#again(everyMs, action);
   }
 
+  /** The running bricks, or none if no further machine may be away. */
+  #possibleVictims(): BrickNumber[] {
+    const { bricks, starting, machines } = this.#cluster;
+    const away = machines.count(bricks.filter((brick) => !starting.has(brick)));
+    return away < this.#dials.awayMax ? bricks.filter((brick) => starting.has(brick)) : [];
+  }
+
+  /** Stops a brick, its machine or the whole cluster in good order. */
+  #stop(): void {
+    const [cluster, prng] = [this.#cluster, this.#prng];
+    const running = this.#possibleVictims().filter(
+      (brick) => cluster.nodes.has(brick) && !this.#stopping.has(brick),
+    );
+    if (running.length === 0) return;
+    this.#counts.stops += 1;
+    for (const brick of prng.chance(0.1) ? running : this.#hitWith(prng.pick(running), running)) {
+      const step = prng.pick(Object.keys(stopSteps) as StopStep[]);
+      cluster.beginStop(brick, prng.chance(0.5) ? { step, afterMs: 5 * prng.unit() } : undefined);
+      this.#stopping.add(brick);
+      this.#restartOnceStopped(brick, cluster.node(brick));
+    }
+  }
+
+  #restartOnceStopped(brick: BrickNumber, node: BrickNode): void {
+    if (this.#cluster.node(brick) === node) {
+      this.#cluster.world.after(100, () => this.#restartOnceStopped(brick, node));
+      return;
+    }
+    this.#stopping.delete(brick);
+    this.#restartLater(brick);
+  }
+
+  #suspect(): void {
+    const leader = this.#cluster.anyNode()?.control.leader() ?? 0;
+    const brick = this.#prng.pick(this.#cluster.bricks);
+    if (leader === 0 || leader === brick) return;
+    this.#counts.suspicions += 1;
+    this.#cluster.suspect(brick, leader, this.#prng.between(300, 2500));
+  }
+
+  #sicken(): void {
+    const [cluster, prng] = [this.#cluster, this.#prng];
+    if (this.#sickUntilMs > cluster.world.clock.nowMs) return;
+    this.#counts.sickDisks += 1;
+    const forMs = prng.between(2000, 20_000);
+    this.#sickUntilMs = cluster.world.clock.nowMs + forMs;
+    cluster.sicken(prng.pick(cluster.bricks), prng.pick([250, Infinity]), forMs);
+  }
+
+  /** Whether a stop or a disk's sickness has yet to end. `end` cannot undo those. */
+  get isInFlight(): boolean {
+    return this.#stopping.size > 0 || this.#sickUntilMs > this.#cluster.world.clock.nowMs;
+  }
+
   #crashOne(): void {
     const cluster = this.#cluster;
-    const running = cluster.bricks.filter((brick) => cluster.starting.has(brick));
-    const away = cluster.machines.count(cluster.bricks.filter((brick) => !running.includes(brick)));
-    if (running.length === 0 || away >= this.#dials.awayMax) return;
+    const running = this.#possibleVictims();
+    if (running.length === 0) return;
     const brick = this.#prng.pick(running);
     this.#counts.crashes += 1;
     const { killShare } = this.#dials;

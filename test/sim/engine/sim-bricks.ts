@@ -15,7 +15,8 @@ import type { HealOptions } from "../../../brick/upkeep/repair/heal-options.ts";
 import type { RewriteOptions } from "../../../brick/upkeep/rewrite/rewrite-options.ts";
 import type { BackupSource } from "../../../brick/volume/restore/volume-restore.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
-import { type Bootstrap, bootstrapDefault } from "../../../control/control.ts";
+import { bootstrapDefault } from "../../../control/control.ts";
+import type { Bootstrap } from "../../../control/control-options.ts";
 import type { MembershipTiming } from "../../../control/membership/membership.ts";
 import { type BrickNode, type MemoryUse, openBrickNode } from "../../../control/node/brick-node.ts";
 import { planVoters, voterCommands } from "../../../control/planning/voters.ts";
@@ -57,7 +58,6 @@ export interface SimClusterOptions {
   /** The range of feature levels that each brick's software supports. */
   readonly levelsOf?: (brick: BrickNumber) => FeatureLevels;
   readonly rewriteOptions?: Partial<RewriteOptions>;
-  /** The volume is encrypted. */
   readonly encrypt?: boolean;
   /** The capacity of each brick. Setting it also makes the log segments small. */
   readonly capacityBytes?: number;
@@ -70,6 +70,7 @@ export interface SimClusterOptions {
   readonly domains?: readonly string[];
   /** The machine names of the first bricks. Later bricks each get their own machine. */
   readonly machines?: readonly string[];
+  readonly deviceClasses?: readonly ("ssd" | "hdd")[];
   /** Overrides the default latency and fault settings of every disk. */
   readonly disk?: Partial<DiskDials>;
   readonly memory?: Partial<MemoryParts>;
@@ -437,6 +438,7 @@ export class SimBricks {
       }),
       siteNetwork: site?.plug(this.world.network.ownerOf(brick)!) ?? noSiteNetwork,
       domain: this.#domainOf(brick),
+      deviceClass: this.options.deviceClasses?.[brick - 1],
       fileSystemId: this.options.fileSystems?.[brick - 1],
       ...(machine !== undefined && { machine }),
       identity: { clusterId: site?.clusterId ?? clusterIdDefault, brick, uuid: uuidOf(brick) },

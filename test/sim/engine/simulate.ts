@@ -217,7 +217,9 @@ class Run {
     };
     this.#dials = quickened(drawn, options.hours * 3_600_000);
     const isDisturbed = () =>
-      [this.#turnover, this.#disks, this.#olderCopies].some(({ isInFlight }) => isInFlight);
+      [this.#turnover, this.#disks, this.#olderCopies, this.#misfortune].some(
+        ({ isInFlight }) => isInFlight,
+      );
     this.#convergence = new Convergence(this.#cluster, isDisturbed, violated);
     const faults = this.#prng.fork();
     this.#misfortune = new FaultInjector(this.#cluster, faults, this.#dials, this.#convergence);
@@ -283,6 +285,7 @@ class Run {
       // The faults end. The cluster must now recover and hold all data.
       this.#misfortune.end();
       this.#working = false;
+      await world.runUntil(() => !this.#misfortune.isInFlight);
       await this.#cluster.settled();
       await world.runUntil(() => this.#active === 0, endedMsMax);
       this.#convergence.end();

@@ -102,6 +102,8 @@ export class SimDiskStore {
   readonly #allocates: boolean;
   /** Called for every successful write, to lose or misdirect it. Null means a normal write. */
   stray: ((path: string, file: SimFile, lengthBytes: number) => Straying | null) | null = null;
+  /** Until that time, each call takes so much longer. With infinity, the disk hangs until then. */
+  sickness = { addedMs: 0, untilMs: 0 };
   /** Flushes that have failed so far. */
   syncFailures = 0;
   readonly #prng: Prng;
@@ -213,6 +215,7 @@ export class SimDiskStore {
     const { dials } = this;
     const delayOf = ([leastMs, mostMs]: readonly [number, number], bytes = 0) =>
       (leastMs + prng.unit() * (mostMs - leastMs)) * dials.slowness +
+      Math.min(this.sickness.addedMs, Math.max(0, this.sickness.untilMs - clock.nowMs)) +
       this.#turnMs(clock.nowMs, bytes);
     /** Runs `act` after the disk's latency. Never resolves if the process crashes first. */
     const later = <T>(

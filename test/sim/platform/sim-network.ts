@@ -27,6 +27,8 @@ export interface LinkDials {
   clogged: boolean;
   /** The other end of the sender's connection is gone without notice: messages are lost. */
   halfOpen: boolean;
+  /** The sender believes that its connection has ended, though the receiver runs. */
+  seemsClosed: boolean;
 }
 
 function healthyLink(): LinkDials {
@@ -40,6 +42,7 @@ function healthyLink(): LinkDials {
     cut: false,
     clogged: false,
     halfOpen: false,
+    seemsClosed: false,
   };
 }
 
@@ -79,6 +82,8 @@ interface Port {
   callers: Map<BrickNumber, EventOwner>;
   /** The ids of the cluster secrets that it accepts. Two processes need one in common. */
   secretIds: readonly string[];
+  /** The process has ended, and its kernel has closed its connections. */
+  hasHungUp?: true;
 }
 
 export interface SimPort extends Network, Inquiries {
@@ -202,6 +207,8 @@ export class SimNetwork {
         for (const peer of port.peers.keys()) if (!peers.has(peer)) port.callers.delete(peer);
         port.peers = new Map(peers);
       },
+      isDisconnected: (peer) =>
+        this.#ports.get(peer)?.hasHungUp === true || this.link(owner.brick, peer).seemsClosed,
       setBoot: (number) => {
         port.boot = number;
       },
@@ -387,6 +394,11 @@ export class SimNetwork {
     } catch (error) {
       port.owner.failed(error);
     }
+  }
+
+  /** Lets the peers see that the process of this brick has ended. */
+  hangUp(brick: BrickNumber): void {
+    this.#ports.get(brick)!.hasHungUp = true;
   }
 
   ownerOf(brick: BrickNumber): EventOwner | null {

@@ -137,6 +137,7 @@ export class SimMachine {
     this.#boot = null;
     const { clock } = this.#world;
     clock.trace.add((eventKind.crash << 24) | this.brick);
+    if (options?.keepsCache) this.#world.network.hangUp(this.brick);
     if (options?.keepsCache) this.disk.kill();
     else this.disk.crash();
     this.#world.crashed({ brick: this.brick, boot: boot.number, atMs: clock.nowMs, cause, reason });

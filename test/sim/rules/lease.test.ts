@@ -1,25 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { watchLeases } from "../testing/leases.ts";
 
 /** How long a lease lets a brick act. */
-
-/** Looks every 5 ms, and lists the bricks that hold a lease although they are declared down. */
-function watchLeases(cluster: SimCluster): string[] {
-  const stale: string[] = [];
-  const check = () => {
-    for (const [brick, { control, platform, store }] of cluster.nodes) {
-      const known = cluster.state.bricks[brick];
-      if (known?.boot !== store.superblock.boot || isReachable(known)) continue;
-      const nowMs = platform.clock.nowMs();
-      if (control.leaseValid(nowMs)) stale.push(`brick ${brick} at ${nowMs}`);
-    }
-    cluster.world.after(5, check);
-  };
-  check();
-  return stale;
-}
 
 test("a deposed Raft leader renews no lease, not even its own", async () => {
   const cluster = await SimCluster.start();

@@ -119,7 +119,7 @@ class TogetherRun {
     const { cluster } = bern;
     const drawn = {
       ...drawCrashDials(prng, cluster.bricks.length),
-      ...drawMoreDials(prng, new Set(["disk", "network", "clock"])),
+      ...drawMoreDials(prng, new Set(["disk", "network", "clock", "handover"])),
       restartMsMax: prng.pick([500, 5000]),
       partitionMsMax: prng.pick([500, 5000]),
     };
@@ -136,6 +136,9 @@ class TogetherRun {
       this.releases.checkOwners();
     }
     faults.end();
+    await cluster.until(() => !faults.isInFlight);
+    const { stops, suspicions, sickDisks } = faults.counts;
+    Object.assign(this.counts, { stops, suspicions, sickDisks });
     await cluster.until(() => cluster.bricks.every((brick) => cluster.nodes.has(brick)));
     await bern.call("GET /v1/status");
   }

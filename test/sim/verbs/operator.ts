@@ -12,9 +12,7 @@ import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api, FieldsOf, ReplyOf, RouteName } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { type Job, job } from "../../../control/api/resources/cluster-resources.ts";
-import { serveActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
-import { TrafficMeter } from "../../../control/node/traffic.ts";
 import { pause } from "../engine/scene.ts";
 import { type EventOwner, SimClock } from "../platform/sim-clock.ts";
 import { SimSiteNetwork } from "../platform/sim-site-network.ts";
@@ -265,9 +263,6 @@ export async function beginOperating(
   for (const other of others) {
     await other.createBricks();
     await other.world.runUntil(() => other.anyNode()!.sites.addressOf(1) !== null);
-  }
-  for (const { calls } of cluster.nodes.values()) {
-    serveActivity(calls, { meter: new TrafficMeter(), hosts: () => [] });
   }
   const leader = cluster.anyNode()!.control.leader();
   const [gateway, other] = cluster.bricks.filter((brick) => brick !== leader) as [number, number];

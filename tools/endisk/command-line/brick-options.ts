@@ -1,3 +1,4 @@
+import type { DeviceClass } from "../../../brick/cluster/brick-reports.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import type { Log, LogLevel } from "../../../brick/platform/log-levels.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
@@ -33,6 +34,8 @@ export interface BrickOptions {
   memoryBytes: number;
   /** The failure domain. "" means the brick's machine; null keeps the stored value. */
   domain: string | null;
+  /** "auto" detects the class at each start; null keeps the stored choice. */
+  deviceClass?: DeviceClass | "auto" | null;
   /** The machine's name; detected if absent. It is not stored, because a disk may be moved. */
   machine?: string;
   /** How a new brick joins its cluster. */

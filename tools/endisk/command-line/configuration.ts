@@ -19,6 +19,7 @@ export const configurationKeys: Readonly<Record<string, "one" | "list">> = {
   "log-level": "one",
   machine: "one",
   domain: "one",
+  "device-class": "one",
   capacity: "one",
   index: "one",
   listen: "one",

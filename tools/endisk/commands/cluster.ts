@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
+import type { Settings } from "../../../control/api/cluster/cluster-routes.ts";
 import { backgroundPercent, lostAfterSeconds } from "../../../control/state/settings-commands.ts";
 import { withExamples } from "../command-line/help.ts";
-import { parseOptional, shareSchema, UsageError } from "../command-line/options.ts";
+import { parseOptional, shareSchema, switchSchema, UsageError } from "../command-line/options.ts";
 import { durationSchema } from "../command-line/time-options.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
@@ -13,10 +14,17 @@ const secondsSchema = durationSchema
   .transform((ms) => Math.round(ms / 1000))
   .pipe(lostAfterSeconds);
 
-function settingsText(settings: { backgroundPercent: number; lostAfterSeconds: number }): string {
+type SetOptions = AdminOptions & {
+  background?: string;
+  lostAfter?: string;
+  balanceVolumes?: string;
+};
+
+function settingsText(settings: Settings): string {
   return [
     `background work: ${settings.backgroundPercent} % of a brick's time while hosts are busy`,
     `a brick counts as lost after: ${durationText(1000 * settings.lostAfterSeconds)} of downtime`,
+    `volumes follow their hosts, and spread: ${settings.balanceVolumes ? "on" : "off"}`,
   ].join("\n");
 }
 
@@ -29,7 +37,7 @@ export function addCluster(endisk: Command): void {
   );
   const set = cluster
     .command("set")
-    .description("Change the pace of background work, or when a brick counts as lost")
+    .description("Change the cluster's settings")
     .option(
       "--background <PERCENT>",
       "share of a brick's time for background work while hosts are busy (at first 10%)",
@@ -37,19 +45,25 @@ export function addCluster(endisk: Command): void {
     .option(
       "--lost-after <DURATION>",
       "rebuild the data of a brick that has been down for this long, 10m to 30d (at first 1d)",
+    )
+    .option(
+      "--balance-volumes <on|off>",
+      "let volumes follow their hosts, and spread over the bricks (at first on)",
     );
   withExamples(
     withClusterOptions(set),
     ["endisk cluster set --background 50%", "rebuilds faster, and slows hosts down more"],
     ["endisk cluster set --lost-after 2h", "waits only two hours for a brick that is down"],
-  ).action(async (options: AdminOptions & { background?: string; lostAfter?: string }) => {
+  ).action(async (options: SetOptions) => {
     const percent = parseOptional("--background", options.background, percentSchema);
     const seconds = parseOptional("--lost-after", options.lostAfter, secondsSchema);
-    if (percent === null && seconds === null)
-      throw new UsageError("give --background or --lost-after");
+    const balances = parseOptional("--balance-volumes", options.balanceVolumes, switchSchema);
+    if (percent === null && seconds === null && balances === null)
+      throw new UsageError("give --background, --lost-after or --balance-volumes");
     const changes = {
       backgroundPercent: percent ?? undefined,
       lostAfterSeconds: seconds ?? undefined,
+      balanceVolumes: balances ?? undefined,
     };
     await askAndPrint(options, "POST /v1/settings", changes, settingsText);
   });

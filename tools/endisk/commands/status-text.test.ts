@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Brick } from "../../../control/api/resources/cluster-resources.ts";
-import { levelText, reclaimableLine } from "./status.ts";
+import { bricksText, levelText, reclaimableLine } from "./status.ts";
 import { deletionText } from "./volumes/volume.ts";
 
 const brick = (number: number, level: number) => ({ number, level: level || undefined }) as Brick;
@@ -28,4 +28,16 @@ test("status says that garbage is counted as free only if free space is at least
 test("deleting a volume explains why a nearly full cluster destroyed it at once", () => {
   assert.equal(deletionText("db", undefined, true), "volume db is destroyed");
   assert.match(deletionText("db", undefined, false), /nearly full; it cannot be restored$/);
+});
+
+test("the list of bricks shows the condition, device class and volume count of each", () => {
+  const usual = { ...brick(1, 1), usedBytes: 0, capacityBytes: 0, servedVolumes: 12 };
+  const text = bricksText([
+    { ...usual, status: "up", deviceClass: "hdd", condition: "disk_slow", bypassed: true },
+    { ...usual, status: "down", condition: "stopped" },
+  ]);
+  assert.match(
+    text,
+    /class +serves .*\n.* up, disk slow, bypassed .* hdd +12 .*\n.* down, stopped /,
+  );
 });

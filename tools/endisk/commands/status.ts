@@ -181,17 +181,19 @@ export function bricksText(bricks: readonly Brick[], all = false): string {
     name === undefined ? "-" : `${name}, level ${level}`;
   const rows = bricks.map((brick) => [
     brick.number,
-    statusWord(brick),
+    `${statusWord(brick)}${brick.bypassed ? ", bypassed" : ""}`,
     sizeText(brick.usedBytes),
     sizeText(brick.capacityBytes),
     memoryText(brick),
+    brick.deviceClass ?? "-",
+    brick.servedVolumes,
     ...(all ? [raft(brick), build(brick)] : []),
     brick.machine || "-",
     brick.domain || "-",
     brick.portalAddress ?? "-",
     brick.apiAddress,
   ]);
-  const heads = ["brick", "status", "used", "capacity", "memory"];
+  const heads = ["brick", "status", "used", "capacity", "memory", "class", "serves"];
   if (all) heads.push("raft", "build");
   heads.push("machine", "domain", "portal", "api");
   return table(heads, rows);
@@ -203,7 +205,8 @@ function memoryText({ memoryBytes, memoryBytesMax }: Brick): string {
   return memoryBytesMax === undefined ? takes : `${takes} of ${sizeText(memoryBytesMax)}`;
 }
 
-function statusWord({ status, full, spare, witness, rebalancing }: Brick): string {
+function statusWord({ status, full, spare, witness, rebalancing, condition }: Brick): string {
+  if (condition) return `${status}, ${condition.replace("_", " ")}`;
   if (witness) return `${status}, witness`;
   if (full) return `${status}, full`;
   if (spare) return `${status}, spare`;

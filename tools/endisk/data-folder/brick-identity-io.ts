@@ -4,6 +4,7 @@ import { dirname, join, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { crc32 } from "node:zlib";
 import { z } from "zod";
+import { deviceClasses } from "../../../brick/cluster/brick-reports.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { formatVersions, parseVersioned, unreadableText } from "../../../brick/format-versions.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
@@ -51,6 +52,8 @@ const identitySchema = z.object({
   announce: addressSchema,
   api: addressSchema,
   domain: z.string(),
+  /** Overrides the class that the brick detects. */
+  deviceClass: z.enum(deviceClasses).optional(),
   capacityBytes: z.int().min(1),
   /** The size of the file system from which END chose the capacity. Absent if it was given. */
   fileSystemBytes: z.number().min(1).optional(),
@@ -254,7 +257,14 @@ export function fileSystemBytesOf(folder: string): number {
 }
 
 /** The options that a brick remembers. Null keeps the stored value. */
-type StoredOptions = Pick<BrickOptions, keyof BrickAddresses | "domain" | "capacityBytes">;
+type StoredOptions = Pick<
+  BrickOptions,
+  keyof BrickAddresses | "domain" | "deviceClass" | "capacityBytes"
+>;
+
+function chosenClass({ deviceClass }: StoredOptions) {
+  return deviceClass && { deviceClass: deviceClass === "auto" ? undefined : deviceClass };
+}
 
 export function withOptions(known: BrickIdentity, options: StoredOptions): BrickIdentity {
   return {
@@ -265,6 +275,7 @@ export function withOptions(known: BrickIdentity, options: StoredOptions): Brick
     announce: options.announce ?? options.portal ?? known.announce,
     api: options.api ?? known.api,
     domain: options.domain ?? known.domain,
+    ...chosenClass(options),
     capacityBytes: options.capacityBytes ?? known.capacityBytes,
     ...(options.capacityBytes !== null && { fileSystemBytes: undefined }),
   };
@@ -289,6 +300,7 @@ function newBrick(options: BrickOptions): NewBrick {
     announce: options.announce ?? options.portal!,
     api: options.api!,
     domain: options.domain ?? "",
+    ...chosenClass(options),
     capacityBytes: options.capacityBytes ?? offeredBytes(options.dataFolder, options.sharing ?? 1),
     ...(options.capacityBytes === null && {
       fileSystemBytes: fileSystemBytesOf(options.dataFolder),

@@ -2,7 +2,7 @@ import { memoryBytesMin } from "../../../brick/memory/memory-budget.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { diskFloorBytesDefault } from "../../../brick/store/store-options.ts";
 import { counted } from "../../../control/state/counted-text.ts";
-import { liesIn, type Mount } from "../../linux/mounts.ts";
+import { liesIn, type Mount, type WholeDisk } from "../../linux/mounts.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
 import { lackOf, type Machine } from "../server/machine-needs.ts";
 import { error, type Finding, ok, warning } from "./findings.ts";
@@ -15,7 +15,7 @@ export interface FolderFacts {
   /** Absent in a chroot, where the kernel does not list the mount of the root. */
   readonly mount: Mount | undefined;
   /** The whole disks below the file system, through partitions, LVM and RAID. */
-  readonly disks: readonly { readonly name: string; readonly vendor: string }[];
+  readonly disks: readonly WholeDisk[];
   readonly freeBytes: number;
   /** The median time of a small write with `fdatasync`, or the errno with which it failed. */
   readonly sync: { readonly ms: number } | { readonly errno: string };

@@ -1,5 +1,6 @@
 import { totalmem } from "node:os";
 import { join } from "node:path";
+import { realPathOf } from "../../linux/disks-io.ts";
 import { mountPointsIn } from "../../linux/mounts.ts";
 import { namesAt, textAt } from "../../linux/optional-files-io.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
@@ -7,7 +8,7 @@ import { openFilesMax } from "../runtime/open-files-io.ts";
 import { lackOf } from "../server/machine-needs.ts";
 import { thisMachine } from "../server/machine-needs-io.ts";
 import type { Finding } from "./findings.ts";
-import { folderFacts, realPathOf } from "./folder-io.ts";
+import { folderFacts } from "./folder-io.ts";
 import { hugePagesPath, judgeMachine } from "./machine-checks.ts";
 
 const unitsFolder = "/etc/systemd/system";

@@ -46,7 +46,7 @@ function setUp(loopback: boolean) {
     self: 1,
     state: () => cluster.state,
     refresh: async () => true,
-    isStateKnown: () => true,
+    isReady: () => true,
     secrets: memorySecrets(clusterSecret),
     loopback,
     log: (line) => logged.push(line),

@@ -36,8 +36,8 @@ import type { Authority, ChapAccount, Proof, TargetView } from "../../../iscsi/l
 interface AuthorityDeps {
   readonly self: BrickNumber;
   state(): ClusterState;
-  /** Whether this brick's cluster state has caught up with the Raft leader since it started. */
-  isStateKnown(): boolean;
+  /** Whether this brick's cluster state has caught up since it started, and it is in service. */
+  isReady(): boolean;
   /** Waits for the cluster state to include all commits so far. False after `withinMs`. */
   refresh(withinMs: number): Promise<boolean>;
   /** The cluster secret, which encrypts the CHAP secrets. */
@@ -87,11 +87,15 @@ export class ClusterAuthority implements Authority {
       seen.initiators === state.initiators &&
       seen.discoveryChap === state.discoveryChap &&
       redirectTarget(seen, self) === redirectTarget(state, self);
-    if (!same) for (const listener of [...this.#listeners]) listener();
+    if (!same) this.notify();
+  }
+
+  notify(): void {
+    for (const listener of [...this.#listeners]) listener();
   }
 
   isReady(): boolean {
-    return this.#parts.isStateKnown();
+    return this.#parts.isReady();
   }
 
   catchUp(done: (isCurrent: boolean) => void): void {

@@ -20,12 +20,12 @@ import { attachingAt } from "../../../control/api/hosts/attaching.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
 import { watchQuorum } from "../../../control/health/quorum.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
-import { serveActivity } from "../../../control/node/activity.ts";
 import {
   type BrickNode,
   type NodeOptions,
   openBrickNode,
 } from "../../../control/node/brick-node.ts";
+import { handOverWork } from "../../../control/node/planned-stop.ts";
 import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { deliver } from "../../../control/notify/sending/deliver-io.ts";
@@ -34,6 +34,7 @@ import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { type Portal, startPortal } from "../../../iscsi/portal.ts";
 import { connectionLimitsFor } from "../../../iscsi/session/connection-limits.ts";
 import { exitCode } from "../../exit-codes.ts";
+import { disksUnder } from "../../linux/disks-io.ts";
 import { installationHere } from "../../linux/installation-io.ts";
 import {
   type BrickOptions,
@@ -50,6 +51,7 @@ import {
 } from "../data-folder/brick-identity-io.ts";
 import { holdIndex } from "../data-folder/index-folder-io.ts";
 import { namesIn } from "../data-folder/index-link-io.ts";
+import { deviceClassOf } from "../disk-health/device-class.ts";
 import { diskHealthReader } from "../disk-health/health-file-io.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
 import { fileSystemIdOf, ownMachine } from "../runtime/machine-io.ts";
@@ -97,6 +99,8 @@ export async function startBrick(
     installation: installationHere(restart),
     siteNetwork: sites.network,
     onState: (state) => authority?.onState(state),
+    onOutOfServiceChange: () => authority?.notify(),
+    meter,
     hooks: {
       answered: (kind, elapsedMs, volume, doneBytes) => {
         latencies.get(kind)!.observe(elapsedMs);
@@ -114,7 +118,7 @@ export async function startBrick(
     ? null
     : await openPortal(options, { identity, node, authority, commands });
   if (portal === null) node.usersOf = () => [];
-  serveActivity(node.calls, { meter, hosts: () => portal?.opened?.hosts() ?? [] });
+  node.hosts = () => portal?.opened?.hosts() ?? [];
   const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
   const diskHealth = diskHealthReader(options.dataFolder);
   node.disks = () => diskHealth()?.disks;
@@ -134,6 +138,8 @@ export async function startBrick(
       clearInterval(ticking);
       search.stop();
       const quorum = hasLease(node) ? "" : " (there is no quorum)";
+      deadline.waitsFor = "the other bricks to take its work over";
+      await handOverWork(node, async () => portal?.opened?.dismissHosts());
       await deadline.drain(`the commands of hosts${quorum}`, portal?.close());
       await deadline.drain("the calls of the API", api.close());
       await node.close((part) => {
@@ -219,7 +225,10 @@ async function openNode(
   options: BrickOptions,
   folder: BrickFolder,
   peers: PeerNetwork,
-  wiring: Pick<NodeOptions, "installation" | "siteNetwork" | "onState" | "hooks">,
+  wiring: Pick<
+    NodeOptions,
+    "installation" | "siteNetwork" | "onState" | "onOutOfServiceChange" | "meter" | "hooks"
+  >,
 ): Promise<BrickNode> {
   const { dataFolder, masterKeyFile, memoryBytes, log } = options;
   const { identity, secrets, storeFolder, index } = folder;
@@ -257,6 +266,7 @@ async function openNode(
     addresses: advertisedAddresses(identity),
     domain: identity.domain,
     machine: ownMachine(options.machine ?? ""),
+    deviceClass: identity.deviceClass ?? deviceClassOf(disksUnder(storeFolder)),
     fileSystemId: fileSystemIdOf(storeFolder),
     keys: { masterKey: master.bytes, secrets, random: randomBytes },
     inquiries: network,
@@ -300,7 +310,7 @@ function authorityOf(node: BrickNode, identity: BrickIdentity, { log }: BrickOpt
   return new ClusterAuthority({
     self: node.number,
     state: () => node.control.state(),
-    isStateKnown: () => node.control.isStateKnown(),
+    isReady: () => node.control.isStateKnown() && !node.control.isOutOfService,
     refresh: (withinMs) => node.control.refresh(withinMs),
     secrets: node.secrets,
     // Treat the portal as local only if its announced address is too; else it may be proxied.

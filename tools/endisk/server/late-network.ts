@@ -36,6 +36,10 @@ export class LateNetwork implements Network, Inquiries {
     this.#network?.onQuestion(answer);
   }
 
+  isDisconnected(peer: BrickNumber): boolean {
+    return this.#network?.isDisconnected?.(peer) === true;
+  }
+
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void {
     this.#peers = peers;
     this.#network?.setPeers(peers);

@@ -129,6 +129,7 @@ function changeText(old: BrickIdentity, now: BrickIdentity, { peers }: Wishes): 
     differs("portal") && `the portal ${now.portal}`,
     differs("api") && `the API at ${now.api}`,
     differs("domain") && `the domain "${now.domain}"`,
+    differs("deviceClass") && `the device class ${now.deviceClass ?? "that it detects"}`,
     (differs("capacityBytes") || differs("fileSystemBytes")) &&
       `a capacity of ${sizeText(now.capacityBytes)}`,
     peers.some((peer) => !old.searchAt?.includes(peer)) && "new addresses of its peers",

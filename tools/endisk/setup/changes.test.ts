@@ -57,6 +57,7 @@ test("each option of setup changes a brick that exists, or is refused", async ()
     portal: ["127.0.0.2", /"listen":"127.0.0.1.*"announce":"127.0.0.2/],
     capacity: ["1GiB", /"capacityBytes":1073741824/],
     domain: ["r2", /"domain":"r2"/],
+    deviceClass: ["hdd", /"deviceClass":"hdd"/],
     peer: [["10.1.0.2"], /"searchAt":\["10.1.0.2:3320"/],
     spare: [true, /only a new brick can become a spare/],
     witness: [true, /only a new brick can become a witness/],
@@ -71,11 +72,22 @@ test("each option of setup changes a brick that exists, or is refused", async ()
 });
 
 test("init has only options that the brick remembers", async () => {
-  const stored = [...Object.keys(readIdentity(await newBrick())!), "capacity"];
+  const folder = await newBrick("127.0.0.1", { deviceClass: "ssd" });
+  const stored = [...Object.keys(readIdentity(folder)!), "capacity"];
   assert.deepEqual(
     optionsOf(addInit).filter((name) => !stored.includes(name)),
     ["data", "json"],
   );
+});
+
+test("a brick remembers a given device class until it is told to detect it again", async () => {
+  const data = await newBrick("127.0.0.1", { deviceClass: "hdd" });
+  assert.equal((await start({ data })).deviceClass, "hdd");
+  assert.equal((await start({ data, deviceClass: "ssd" })).deviceClass, "ssd");
+  assert.equal((await setUp(data, { deviceClass: "auto" })).deviceClass, undefined);
+  assert.throws(() => wishesOf({ deviceClass: "nvme" }), /must be ssd, hdd or auto/);
+  const file = { path: "endisk.conf", text: "device-class = hdd" };
+  assert.throws(() => refuseOverridden({ deviceClass: "ssd" }, data, file), /"device-class = hdd"/);
 });
 
 test("a moved disk gets this machine's address, and ports that no other brick has", async () => {

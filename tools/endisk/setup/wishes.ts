@@ -1,8 +1,10 @@
+import type { DeviceClass } from "../../../brick/cluster/brick-reports.ts";
 import { isSameHost, parseAddress, readAddress } from "../../../brick/rpc/address.ts";
 import { failureDomain } from "../../../control/state/values.ts";
 import { configuredOptions } from "../command-line/configuration.ts";
 import {
   capacitySchema,
+  deviceClassSchema,
   parseOption,
   parseOptional,
   reachedAddressSchema,
@@ -20,6 +22,7 @@ export interface SetupOptions {
   portal?: string;
   capacity?: string;
   domain?: string;
+  deviceClass?: string;
   peer?: string[];
   spare?: true;
   witness?: true;
@@ -32,6 +35,7 @@ export interface Wishes {
   readonly portal: string | null;
   readonly capacityBytes: number | null;
   readonly domain: string | null;
+  readonly deviceClass: DeviceClass | "auto" | null;
   readonly peers: readonly string[];
   readonly spare?: boolean;
   readonly witness?: boolean;
@@ -45,6 +49,7 @@ export function wishesOf(options: SetupOptions): Wishes {
     portal: hostOf("--portal", options.portal),
     capacityBytes: parseOptional("--capacity", options.capacity, capacitySchema),
     domain: parseOptional("--domain", options.domain, failureDomain),
+    deviceClass: parseOptional("--device-class", options.deviceClass, deviceClassSchema),
     peers: (options.peer ?? []).map((peer) => withPort("--peer", peer, defaultPorts.listen)),
   };
 }
@@ -68,7 +73,7 @@ export function refuseOverridden(
   file: { path: string; text: string },
 ): void {
   const configured = configuredOptions(file, folder);
-  const { address, portal, capacityBytes, domain } = wishesOf(options);
+  const { address, portal, capacityBytes, domain, deviceClass } = wishesOf(options);
   const isAt = (host: string | null) => (value: string) =>
     isSameHost(readAddress(value)?.host ?? value, host!);
   const overridingKeys = [
@@ -80,11 +85,14 @@ export function refuseOverridden(
       (value: string) => capacitySchema.safeParse(value).data === capacityBytes,
     ],
     ["domain", "domain", (value: string) => value === domain],
+    ["deviceClass", "deviceClass", (value: string) => value === deviceClass],
   ] as const;
   for (const [option, key, agrees] of overridingKeys) {
     const [given, value] = [options[option], configured[key]?.toString()];
     if (given === undefined || value === undefined || agrees(value)) continue;
-    const why = `${file.path} has "${key} = ${value}" for ${folder}, which would override it`;
-    throw new UsageError(`--${option} ${given}: ${why}; change or remove that line`);
+    const why = `${file.path} has "${dashed(key)} = ${value}" for ${folder}, which would override it`;
+    throw new UsageError(`--${dashed(option)} ${given}: ${why}; change or remove that line`);
   }
 }
+
+const dashed = (name: string) => name.replaceAll(/[A-Z]/g, "-$&").toLowerCase();

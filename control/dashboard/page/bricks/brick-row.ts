@@ -17,9 +17,8 @@ export function brickRow(
   ask: (verb: BrickVerb) => void,
 ) {
   const { number, memoryBytes, memoryBytesMax, job, machine, domain } = brick;
-  const place = [machine, hostOf(brick.portalAddress ?? brick.peerAddress), domain].filter(
-    (part) => part !== undefined,
-  );
+  const host = hostOf(brick.portalAddress ?? brick.peerAddress);
+  const place = [machine, host, domain, brick.deviceClass?.toUpperCase()].filter(Boolean);
   const { word, tone, picture } = stateOf(brick);
   const served = servedNames(brick, volumes);
   const memory =
@@ -32,7 +31,7 @@ export function brickRow(
       <small>${place.join(", ")}</small></th>
     <td>${brickWall(brick)}
       <small class="ends"><span>${brickSpaceText(brick)}</span>${leftText(job)}</small></td>
-    <td>${tag(tone, word, picture)}</td>
+    <td>${tag(tone, word, picture)}${brick.bypassed && html`<small class="ends">Bypassed</small>`}</td>
     <td>${served.length === 0 ? "–" : firstOf(served, namesMax)}</td>
     <td>${memory}</td>
     <td>${items.length > 0 && html`<${Menu} isSmall label=${`More for brick ${number}`} items=${items} />`}</td>

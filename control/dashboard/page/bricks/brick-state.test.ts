@@ -12,3 +12,10 @@ test("a draining brick shows Draining while its job runs, and Drained afterwards
   assert.equal(stateOf({ ...draining, job }).word, "Draining");
   assert.equal(stateOf(draining).word, "Drained");
 });
+
+test("a brick that is down shows why, if it was stopped or its disk hangs", () => {
+  const down = { ...sampleCluster().live.bricks[1]!, status: "down", reachable: false } as const;
+  assert.equal(stateOf(down).word, "Down");
+  assert.equal(stateOf({ ...down, condition: "stopped" }).word, "Stopped");
+  assert.equal(stateOf({ ...down, condition: "disk_hung" }).word, "Hung disk");
+});

@@ -12,6 +12,13 @@ export interface BrickState {
   readonly isUsual: boolean;
 }
 
+const conditionWords = {
+  disk_hung: "Hung disk",
+  disk_slow: "Slow disk",
+  stopping: "Stopping",
+  stopped: "Stopped",
+};
+
 export function stateOf(brick: Brick): BrickState {
   const unusual = (word: string, tone: Tone, picture: IconName) => ({
     word,
@@ -21,6 +28,7 @@ export function stateOf(brick: Brick): BrickState {
   });
   if (brick.status === "failed") return unusual("Lost", "critical", "warning");
   if (brick.status === "removed") return unusual("Removed", "plain", "away");
+  if (brick.condition) return unusual(conditionWords[brick.condition], "warning", "warning");
   if (!brick.reachable || brick.status === "down") return unusual("Down", "warning", "warning");
   if (brick.status === "joining") return unusual("Joining", "plain", "fill");
   if (brick.status === "draining") {

@@ -10,7 +10,7 @@ import { AddBrick } from "./add-brick.ts";
 import { BrickQuestion, type BrickVerb } from "./brick-question.ts";
 import { brickRow } from "./brick-row.ts";
 import { ClusterSecret } from "./cluster-secret.ts";
-import { Rebalance } from "./rebalance.ts";
+import { BalanceVolumes, Rebalance } from "./rebalance.ts";
 
 const addHash = "#add";
 
@@ -49,6 +49,7 @@ export function BricksPage() {
       </table>
     </section>
     <${Rebalance} mode=${live.overview.rebalance} />
+    <${BalanceVolumes} isOn=${live.overview.balanceVolumes} />
     ${isAdmin && html`<${ClusterSecret} />`}
     ${isAdding && html`<${AddBrick} onClose=${stopAdding} />`}
     ${asked && html`<${BrickQuestion} ...${asked} onClose=${() => ask(null)} />`}

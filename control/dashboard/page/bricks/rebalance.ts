@@ -31,3 +31,20 @@ export function Rebalance({ mode }: { mode: Mode }) {
     ${refusalNotice(refusal)}
   </section>`;
 }
+
+/** Sets whether END chooses the brick that serves each volume. */
+export function BalanceVolumes({ isOn }: { isOn: boolean }) {
+  const { isAdmin } = usePage();
+  const { isBusy, refusal, carryOut } = useChange();
+  const button = (balanceVolumes: boolean, text: string) =>
+    html`<button aria-pressed=${balanceVolumes === isOn} disabled=${isBusy || !isAdmin}
+      onClick=${() => carryOut(api("POST /v1/settings", { balanceVolumes }))}>${text}</button>`;
+  return html`<section class="panel setting">
+    <div><h2 id="balance-volumes">Volume balancing</h2>
+      <p class="soft">Volumes follow their hosts, and spread over the bricks. No data is copied.</p></div>
+    <div class="choice" role="group" aria-labelledby="balance-volumes">
+      ${button(true, "On")}${button(false, "Off")}
+    </div>
+    ${refusalNotice(refusal)}
+  </section>`;
+}

@@ -88,7 +88,7 @@ function openPortal(cluster: SimCluster, node: BrickNode): PortalGroup {
   const authority = new ClusterAuthority({
     self: number,
     state: () => control.state(),
-    isStateKnown: () => control.isStateKnown(),
+    isReady: () => control.isStateKnown(),
     refresh: (withinMs) => control.refresh(withinMs),
     secrets,
     loopback: true,

@@ -17,6 +17,7 @@ import {
   addressSchema,
   brickNumberSchema,
   capacitySchema,
+  deviceClassSchema,
   logLevelSchema,
   memoryOption,
   parseOption,
@@ -68,6 +69,7 @@ export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   capacity?: string;
   memory?: string;
   domain?: string;
+  deviceClass?: string;
   machine?: string;
   masterKeyFile?: string;
   peer?: string[];
@@ -90,6 +92,11 @@ export const peerEncryptionOption = [
 export const logLevelOption = [
   "--log-level <LEVEL>",
   "error, warn, info, or debug, which also prints the traces (default: info)",
+] as const;
+
+export const deviceClassOption = [
+  "--device-class <CLASS>",
+  "ssd, hdd, or auto, which asks the kernel at each start (default: auto)",
 ] as const;
 
 /** Adds the options that a brick remembers. */
@@ -116,7 +123,8 @@ export function withBrickOptions(command: Command): Command {
     .option(
       "--domain <NAME>",
       "failure domain, such as a rack; copies go to different ones (default: its machine)",
-    );
+    )
+    .option(...deviceClassOption);
 }
 
 export function brickOptions(given: BrickCommandOptions): BrickOptions {
@@ -150,6 +158,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     capacityBytes,
     memoryBytes: bootstrap ? budgetInContainer(budget, given.memory !== undefined) : budget,
     domain: parseOptional("--domain", given.domain, failureDomain),
+    deviceClass: parseOptional("--device-class", given.deviceClass, deviceClassSchema),
     ...(given.machine !== undefined && {
       machine: parseOption("--machine", given.machine, machineName),
     }),

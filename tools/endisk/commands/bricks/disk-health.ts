@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
 import { disksPerBrickMax } from "../../../../control/node/disk-report.ts";
+import { disksUnder, realPathOf } from "../../../linux/disks-io.ts";
 import { installedBricks } from "../../../linux/installed-bricks-io.ts";
 import { runProgram } from "../../../linux/run-program-io.ts";
 import { withExamples } from "../../command-line/help.ts";
@@ -10,7 +11,6 @@ import { table } from "../../command-line/table.ts";
 import { readIndexLink } from "../../data-folder/index-link-io.ts";
 import { type HealthFile, writeHealthFile } from "../../disk-health/health-file-io.ts";
 import { diskReportOf, smartctlArgs } from "../../disk-health/smart.ts";
-import { disksUnder, realPathOf } from "../../doctor/folder-io.ts";
 import { storeFolderName } from "../../server/start-space-io.ts";
 import { print } from "../admin.ts";
 

@@ -4,6 +4,7 @@ import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../../brick/rpc/address.ts";
 import { blockedAmong } from "../../../../control/api/blocked-ports-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../../control/api/join-token.ts";
+import { classProblems } from "../../../../control/health/bricks/disk-problems.ts";
 import { counted } from "../../../../control/state/counted-text.ts";
 import { isLoopback } from "../../../../control/state/hosts/access.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
@@ -304,13 +305,14 @@ async function ownInvitation(data: string, uses: number): Promise<Invitation> {
 /** Creates a cluster with this brick, or lets it join one. */
 async function makeBrick(brick: NewBrick, invitation: Invitation | null, options: SetupOptions) {
   const { folder: data, capacityBytes, sharing, ...addresses } = brick;
-  const { domain, spare = false, witness } = options;
+  const { spare = false, witness } = options;
   const join: JoinOptions | null = invitation && {
     ...invitation,
     spare,
     ...(witness && { witness }),
   };
-  const usual = brickOptions({ data, ...addresses, ...(domain !== undefined && { domain }) });
+  const { domain, deviceClass } = wishesOf(options);
+  const usual = { ...brickOptions({ data, ...addresses }), domain, deviceClass };
   claimFolder(data);
   const pidFile = await takePidFile(pidFileIn(data));
   try {
@@ -362,6 +364,7 @@ async function sayResult(folders: readonly string[]): Promise<void> {
     : `${counted(folders.length, "brick")} ${folders.length === 1 ? "runs" : "run"}`;
   const cluster = `${counted(items.length, "brick")} on ${counted(machines, "machine")}`;
   sayLine(`${here} at ${host}. The cluster has ${cluster}.`);
+  for (const { what, doing } of classProblems(items)) sayNote(`${what}: ${doing}`);
   if (machines === 2) sayLine("To survive the loss of a machine, add a third one, or a witness.");
   if (machines > 2) sayLine("Next: endisk volume create NAME --size SIZE");
   if (machines > 1) return;

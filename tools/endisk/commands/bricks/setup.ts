@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { withExamples } from "../../command-line/help.ts";
 import type { SetupOptions } from "../../setup/wishes.ts";
+import { deviceClassOption } from "./brick.ts";
 
 export function addSetup(endisk: Command): void {
   const setup = endisk
@@ -15,6 +16,7 @@ export function addSetup(endisk: Command): void {
     .option("--portal <IP>", "the address at which hosts log in (default: the same)")
     .option("--capacity <SIZE>", "space that each brick offers (default: 80% of the free space)")
     .option("--domain <NAME>", "failure domain, such as a rack (default: this machine)")
+    .option(...deviceClassOption)
     .option("--peer <HOST:PORT...>", "new addresses of the other bricks, if most have changed")
     .option("--spare", "stay empty until another brick is lost, then take its place")
     .option("--witness", "only vote, as the third beside two machines; needs no FOLDER")

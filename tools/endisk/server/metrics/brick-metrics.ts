@@ -68,7 +68,7 @@ export function brickMetrics(parts: {
       const { stats } = volumes;
       const { counters } = map;
       const network = wire()?.stats;
-      const { shards } = control.state();
+      const { shards, bricks } = control.state();
       const { branches } = coder.progress();
       const progress = repair.progress();
       return {
@@ -111,6 +111,8 @@ export function brickMetrics(parts: {
         endisk_brick_connections_encrypted: network?.encryptedConnections ?? 0,
         endisk_links_broken: node.relay.brokenLinks().length,
         endisk_relayed_messages_total: node.relay.relayedCount,
+        endisk_disk_probe_seconds: node.diskProbe.latency().worstMs / 1000,
+        endisk_bricks_bypassed: Object.values(bricks).filter((brick) => brick.isBypassed).length,
         endisk_starved: node.loopDelay.isStarved ? 1 : 0,
         endisk_timer_delay_seconds_total: node.loopDelay.totalMs / 1000,
         endisk_memory_budget_bytes: node.memory.budgetBytes,

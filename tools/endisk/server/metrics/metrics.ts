@@ -55,6 +55,8 @@ export const metricTable = {
   endisk_brick_connections_encrypted: ["gauge", "Encrypted connections with other bricks"],
   endisk_links_broken: ["gauge", "Running bricks that this brick cannot reach directly"],
   endisk_relayed_messages_total: ["counter", "Messages relayed between two other bricks"],
+  endisk_disk_probe_seconds: ["gauge", "Slowest recent flush of one page, in steps of 20 ms"],
+  endisk_bricks_bypassed: ["gauge", "Bricks of the cluster that are up, but left out of writes"],
   endisk_starved: ["gauge", "1 while this brick gets too little CPU time"],
   endisk_timer_delay_seconds_total: ["counter", "Total delay of a timer that fires every 0.5 s"],
   endisk_memory_budget_bytes: ["gauge", "Memory budget of this brick (`--memory`)"],

@@ -1,0 +1,113 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { BrickNumber } from "../../../brick/sizes.ts";
+import type { BrickNode } from "../../../control/node/brick-node.ts";
+import { sized } from "../../tiers/run-size.ts";
+import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
+
+const minuteMs = 60_000;
+
+/** A host that uses all volumes at these portals, and may run on the machine of one. */
+interface Host {
+  portals: readonly BrickNumber[];
+  on?: BrickNumber;
+}
+
+/** Brick 1 serves all volumes at first. `moves` gets the time of each handover. */
+async function sceneWith(count: number, hosts: Host[], options: SimClusterOptions = {}) {
+  const cluster = await SimCluster.start(options);
+  for (let at = 1; at < count; at += 1) await cluster.volume(`v${at}`);
+  for (const disk of cluster.disks.values()) await disk.scatter({ through: 1 }, 4);
+  const volumes = Object.keys(cluster.state.attachments);
+  const logIn = (node: BrickNode) => {
+    node.hosts = () =>
+      hosts.flatMap(({ portals, on }, at) =>
+        portals.includes(node.number)
+          ? { name: `host ${at}`, alias: "", isLocal: on === node.number, volumes }
+          : [],
+      );
+  };
+  cluster.nodes.forEach(logIn);
+  cluster.onStarted.push(logIn);
+  const moves: number[] = [];
+  cluster.world.traces.on("attachment.moving", {}, ({ atMs }) => moves.push(atMs));
+  const held = () => Object.values(cluster.state.attachments);
+  const counts = () =>
+    cluster.bricks.map((at) => held().filter(({ brick }) => brick === at).length);
+  return { cluster, moves, counts };
+}
+
+test("30 volumes spread again after each brick has restarted, and no data are copied", async () => {
+  const { cluster, moves, counts } = await sceneWith(30, [{ portals: [1, 2, 3] }]);
+  for (const brick of cluster.bricks) {
+    await cluster.stop(brick);
+    assert.deepEqual(counts().toSorted(), [0, 15, 15]);
+    await cluster.bringBack(brick);
+  }
+  moves.length = 0;
+  await cluster.run(5 * minuteMs);
+  assert.deepEqual([counts(), moves.length], [[10, 10, 10], 10]);
+  assert.ok(
+    moves.every((atMs, at) => at === 0 || atMs - moves[at - 1]! > 2000),
+    "one at a time",
+  );
+  for (const disk of cluster.disks.values()) await disk.verify();
+  assert.equal(cluster.copiedBytes, 0);
+});
+
+test("a cluster with steady hosts makes no move", async () => {
+  const { cluster, moves, counts } = await sceneWith(4, [{ portals: [1, 2, 3] }]);
+  await cluster.run(3 * minuteMs);
+  assert.deepEqual([counts(), moves.length], [[2, 1, 1], 2]);
+  for (let minutes = 0; minutes < sized({ gate: 35, release: 24 * 60 }); minutes += 1) {
+    await cluster.disk.write(0, 4096);
+    await cluster.run(minuteMs);
+  }
+  assert.equal(moves.length, 2);
+});
+
+test("a volume follows its only host, or the only portal of its hosts", async () => {
+  const all = [1, 2, 3];
+  const cases: [Host[], BrickNumber][] = [
+    [[{ portals: all, on: 3 }], 3],
+    [[{ portals: [2] }, { portals: [2] }], 2],
+    [[{ portals: all, on: 3 }, { portals: all }], 1],
+  ];
+  for (const [hosts, gateway] of cases) {
+    const { cluster } = await sceneWith(1, hosts);
+    await cluster.run(2 * minuteMs);
+    assert.equal(cluster.volumeHolder(volumeName), gateway);
+  }
+});
+
+test("a volume does not go back and forth with its host, nor against the host's wish", async () => {
+  const host = { portals: [1] };
+  const { cluster, moves } = await sceneWith(1, [host]);
+  const visit = async (portals: number[], forMs: number) => {
+    for (const portal of portals) {
+      host.portals = [portal];
+      await cluster.run(forMs);
+    }
+  };
+  await visit([2, 3, 2, 3], 30_000);
+  assert.equal(moves.length, 0);
+  await visit([2, 3, 1, 2], 2 * minuteMs);
+  assert.equal(moves.length, 1);
+  await cluster.world.complete(cluster.volumeAt(2)!.moveTo(3));
+  await cluster.run(30 * minuteMs);
+  assert.equal(cluster.volumeHolder(volumeName), 3);
+});
+
+test("a drain shares its volumes out, and they spread to a new brick unless that is off", async () => {
+  const { cluster, counts } = await sceneWith(6, []);
+  await cluster.join({ witness: true });
+  await cluster.submit({ type: "setSettings", balanceVolumes: false });
+  await cluster.submit({ type: "drainBrick", number: 1, drain: true });
+  await cluster.run(1000);
+  await cluster.join();
+  await cluster.run(2 * minuteMs);
+  assert.deepEqual(counts(), [0, 3, 3, 0, 0]);
+  await cluster.submit({ type: "setSettings", balanceVolumes: true });
+  await cluster.run(2 * minuteMs);
+  assert.deepEqual(counts(), [0, 2, 2, 0, 2]);
+});
