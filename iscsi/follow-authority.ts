@@ -18,7 +18,7 @@ export function followAuthority(portalGroup: PortalGroup): { stop(): void } {
     // Batch all access changes that arrive in one event-loop tick.
     portalGroup.clock.soon(() => {
       isDue = false;
-      if (portalGroup.authority.redirect() !== null) beginDrain(portalGroup);
+      if (portalGroup.authority.redirect("") !== null) beginDrain(portalGroup);
       else if (!portalGroup.draining) endDrain(portalGroup);
       for (const session of [...portalGroup.sessions.values()]) {
         if (session.ended) continue;

@@ -2,7 +2,7 @@ import type { BrickNumber } from "../sizes.ts";
 import type { ColdForm } from "./branches.ts";
 import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
 import { domainsOf, isLasting } from "./placement/failure-domain.ts";
-import { lastingPlacement, takesNew } from "./placement/placement.ts";
+import { isOpenForUpkeep, lastingPlacement } from "./placement/placement.ts";
 import { stays } from "./placement/redundancy.ts";
 import { freeBytesOf } from "./space-pressure.ts";
 
@@ -86,7 +86,7 @@ export function fragmentBricks(
   code: Code,
   key: Buffer,
   holders: readonly BrickNumber[] = [],
-  canTake = (brick: BrickNumber) => takesNew(brickOf(state, brick)!),
+  canTake = (brick: BrickNumber) => isOpenForUpkeep(brickOf(state, brick)!),
   near = holders,
 ): BrickNumber[] {
   const width = widthOf(code);
@@ -113,7 +113,7 @@ const codingFreeShareMin = 1 / 32;
 /** Whether the brick counts towards the k+m that coding needs. */
 export function isOpenForCoding(state: ClusterState, number: BrickNumber): boolean {
   const brick = brickOf(state, number)!;
-  return takesNew(brick) && freeBytesOf(brick) >= codingFreeShareMin * brick.capacityBytes;
+  return isOpenForUpkeep(brick) && freeBytesOf(brick) >= codingFreeShareMin * brick.capacityBytes;
 }
 
 /** Whether enough bricks, in enough failure domains, can take cold data in this code now. */

@@ -1,6 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import { brickOf, type ClusterState, isReachable } from "./cluster-state.ts";
-import { Placement } from "./placement/placement.ts";
+import { hasSickDisk } from "./placement/bypass.ts";
+import { chooseBrick } from "./placement/placement.ts";
 import type { RepositoryRecord } from "./records/backups.ts";
 
 /**
@@ -16,6 +17,5 @@ export function workerBrickOf(
   const up = Object.values(state.bricks).filter(
     (record) => record.status === "up" && record.reachable,
   );
-  const equal = up.map(({ number }) => ({ number, weight: 1, domain: "" }));
-  return new Placement(equal).order(Buffer.from(id, "hex"))[0] ?? null;
+  return chooseBrick(up, Buffer.from(id, "hex"), (record) => !hasSickDisk(record));
 }

@@ -273,10 +273,11 @@ function rebalanceJob(facts: HealthInput, brick: BrickRecord): Job {
   const what = `rebalancing: moving data to brick ${brick.number}`;
   const progress = progressOf(brick.usedBytes, Math.round(leftBytes), rate);
   const job = { kind: "rebalance", brick: brick.number, what } as const;
-  return running(job, progress, rate > 0 ? "" : rebalanceWaitsFor(facts));
+  return running(job, progress, rate > 0 ? "" : rebalanceWaitsFor(facts, brick));
 }
 
-function rebalanceWaitsFor({ state, stats }: HealthInput): string {
+function rebalanceWaitsFor({ state, stats }: HealthInput, brick: BrickRecord): string {
+  if (brick.isBypassed) return `brick ${brick.number} is bypassed: check its disk`;
   if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
   if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
   if (state.rebalance === "on") return "";

@@ -4,6 +4,7 @@ import {
   type ClusterState,
   isReachable,
 } from "../../brick/cluster/cluster-state.ts";
+import { hasSickDisk } from "../../brick/cluster/placement/bypass.ts";
 import type { DiskLatency } from "../../brick/metrics/disk-probe.ts";
 import { backoffMs } from "../../brick/platform/pause.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -67,14 +68,14 @@ export class Impairments {
     const { number, impairment = null, deviceClass, witness } = brick;
     const own = this.#latencyOf(brick);
     if (own === undefined) return impairment;
-    const wasSick = impairment === "hung" || impairment === "slow";
+    const wasSick = hasSickDisk(brick);
     if (!wasSick) this.#wellSinceMs.delete(number);
     const floorMs = slowMsMin[deviceClass ?? "hdd"];
     if (!wasSick && own.bestMs < floorMs && own.pendingMs < hungMs) return null;
     const peers = up.filter((peer) => peer !== brick && !peer.spare && !peer.impairment);
     const alike = peers.filter((peer) => peer.deviceClass === deviceClass && !witness);
-    const slowMs = Math.max(floorMs, this.#limitMs(alike));
-    const stalledMs = Math.max(hungMs, this.#limitMs(peers));
+    const slowMs = Math.max(floorMs, this.#limitMs(alike, impairment === "slow"));
+    const stalledMs = Math.max(hungMs, this.#limitMs(peers, impairment === "hung"));
     const isWell = wasSick && own.worstMs < Math.min(slowMs, stalledMs) / 2;
     const wellForMs = heldFor(this.#wellSinceMs, number, isWell, nowMs);
     if (own.pendingMs >= stalledMs) return "hung";
@@ -92,10 +93,11 @@ export class Impairments {
     return true;
   }
 
-  /** The latency from which a disk is far slower than these. Without peers there is none. */
-  #limitMs(peers: readonly BrickRecord[]): number {
+  /** The latency from which a disk is far slower than these. Without peers, a verdict stands. */
+  #limitMs(peers: readonly BrickRecord[], hasVerdict: boolean): number {
     const worst = peers.flatMap((peer) => this.#latencyOf(peer)?.worstMs ?? []);
-    return slowFactor * (worst.sort((a, b) => a - b)[worst.length >> 1] ?? Infinity);
+    if (worst.length === 0) return hasVerdict ? 0 : Infinity;
+    return slowFactor * worst.sort((a, b) => a - b)[worst.length >> 1]!;
   }
 
   #latencyOf({ number, boot }: BrickRecord): DiskLatency | undefined {
@@ -107,6 +109,6 @@ export class Impairments {
 /** Whether the leader ignores the brick's keepalives, so that it goes down and stays so. */
 export function isKeptDown(brick: BrickRecord, latency: DiskLatency | undefined): boolean {
   if (brick.impairment !== "hung" || latency === undefined) return false;
-  if (!isReachable(brick)) return latency.worstMs >= hungMs;
+  if (!isReachable(brick)) return latency.worstMs >= downAfterMs;
   return brick.isBypassed === true && latency.pendingMs >= downAfterMs;
 }

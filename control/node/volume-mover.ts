@@ -1,5 +1,5 @@
 import { type ClusterState, isHeld, isReachable } from "../../brick/cluster/cluster-state.ts";
-import { shedsVolumes, takesWork } from "../../brick/cluster/placement/bypass.ts";
+import { shedsVolumes } from "../../brick/cluster/placement/bypass.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Worker, Workers } from "../../brick/platform/workers.ts";
@@ -54,7 +54,7 @@ export class VolumeMover {
   readonly #deps: VolumeMoverDeps;
   readonly #evacuator: Worker;
   #watched = new Map<string, Watched>();
-  /** The fit bricks at the last look, with their boots and absences. */
+  /** The bricks that were up at the last look, with their boots and absences. */
   #bricks = "";
 
   constructor(deps: VolumeMoverDeps) {
@@ -124,11 +124,11 @@ export class VolumeMover {
         ? clusterTimeMs - downSinceMs < control.timing.transferAfterMs
         : status === "up" && isStopping,
     );
-    const fit = isOn && !isAnyAway ? all.filter(takesWork) : [];
-    const text = fit.map(({ number, boot, absences }) => [number, boot, absences]).join();
+    const up = isOn && !isAnyAway ? all.filter(({ status }) => status === "up") : [];
+    const text = up.map(({ number, boot, absences }) => [number, boot, absences]).join();
     if (text !== this.#bricks) this.#watched.clear();
     this.#bricks = text;
-    return fit.length > 1 && Object.keys(attachments).length > 0;
+    return up.length > 1 && Object.keys(attachments).length > 0;
   }
 
   /** A volume whose hosts have changed their portals stays until `steadyMs`. */

@@ -1,7 +1,8 @@
 import { type ClusterState, isHeld, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
-import { takesWork } from "../../brick/cluster/placement/bypass.ts";
+import { shedsVolumes, takesWork } from "../../brick/cluster/placement/bypass.ts";
 import { mirrorOf, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import { redirectBrick } from "../state/hosts/access.ts";
 
 /**
  * A command that enters at another brick than its volume's gateway crosses the network once more,
@@ -26,7 +27,7 @@ interface VolumeMove {
 export interface Served {
   readonly uuid: string;
   readonly gateway: BrickNumber;
-  /** The bricks where it belongs. */
+  /** The bricks where it belongs. With none, it stays where it is. */
   readonly homes: readonly BrickNumber[];
   readonly isUsed: boolean;
   /** A move would interrupt a mirror's session or a restore, which mere balance is not worth. */
@@ -38,9 +39,11 @@ export function servedVolumes(
   state: ClusterState,
   paths: ReadonlyMap<string, readonly Path[]>,
 ): Served[] {
-  const able = Object.values(state.bricks).filter((brick) => takesWork(brick) && !brick.spare);
-  const fit = able.map(({ number }) => number);
-  const keyed = able.filter(({ health }) => health.keysLacking === 0).map(({ number }) => number);
+  const working = Object.values(state.bricks).filter((brick) => takesWork(brick) && !brick.spare);
+  const fit = working.map(({ number }) => number);
+  const keyed = working
+    .filter(({ health }) => health.keysLacking === 0)
+    .map(({ number }) => number);
   return Object.entries(state.attachments).flatMap(([uuid, held]) => {
     const [volume, mirror] = [volumeByUuid(state, uuid), mirrorOf(state, uuid)];
     const group = mirror === undefined ? [uuid] : uuidsOf(mirror);
@@ -48,19 +51,31 @@ export function servedVolumes(
     const isEncrypted = group.some((it) => volumeByUuid(state, it)?.keyDomain !== undefined);
     // A secondary stays where the other site has reached it.
     const own = mirror?.role === "secondary" ? [] : group.flatMap((it) => paths.get(it) ?? []);
-    const homes = homesOf(own, isEncrypted && keyed.length > 0 ? keyed : fit);
+    const able = isEncrypted && keyed.length > 0 ? keyed : fit;
+    const nearHosts = bricksNearHosts(
+      own.map((path) => redirected(state, path)),
+      able,
+    );
+    const isFree = own.length === 0 || shedsVolumes(state.bricks[held.brick]!);
+    const homes = nearHosts.length === 0 && isFree ? able : nearHosts;
     const isBusy = mirror !== undefined || volume.restore !== undefined;
     return { uuid, gateway: held.brick, homes, isUsed: own.length > 0, isBusy };
   });
 }
 
-function homesOf(paths: readonly Path[], fit: readonly BrickNumber[]): readonly BrickNumber[] {
+/** Where a session will be: a draining brick sends its hosts away. */
+function redirected(state: ClusterState, path: Path): Path {
+  const brick = redirectBrick(state, path.brick, path.host);
+  return brick === null ? path : { ...path, brick, isLocal: false };
+}
+
+function bricksNearHosts(paths: readonly Path[], fit: readonly BrickNumber[]): BrickNumber[] {
   const hasOneHost = paths.every(({ host }) => host === paths[0]!.host);
   for (const some of [paths.filter(({ isLocal }) => isLocal && hasOneHost), paths]) {
     const bricks = fit.filter((number) => some.some(({ brick }) => brick === number));
     if (bricks.length > 0) return bricks;
   }
-  return fit;
+  return [];
 }
 
 /** Gives every volume of a brick to another one, as far as one is fit. */

@@ -25,10 +25,10 @@ export interface Authority {
    */
   isOrphaned(initiatorPort: string, volumeName: string, targetName: string): boolean;
   /**
-   * The portal to which logins are redirected while this one drains, or null. A wildcard address
+   * The portal to which a host is redirected while this one drains, or null. A wildcard address
    * stands for this machine, as in `VolumeDirectory.portals`.
    */
-  redirect(): { address: string } | null;
+  redirect(initiatorName: string): { address: string } | null;
   /** Calls `listener` after each change to targets, access rules or the redirect. */
   onChange(listener: () => void): { stop(): void };
 }

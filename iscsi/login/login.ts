@@ -33,7 +33,7 @@ export interface LoginPolicy {
   /** Whether the portal knows its targets and access rules yet. */
   isReady(): boolean;
   /** The address of the portal to which normal sessions are redirected, or null. */
-  redirect(): string | null;
+  redirect(initiatorName: string): string | null;
   proof(identity: LoginIdentity): Proof;
   /** The reason to refuse an authenticated initiator, or null to admit it. */
   admit(identity: LoginIdentity, tsih: number): LoginRefusal | null;
@@ -200,7 +200,7 @@ function identifyInitiator(
   const { identity } = identified;
   // From here on a refusal is logged with the initiator's name.
   login.identity = identity;
-  const address = identity.discovery ? null : policy.redirect();
+  const address = identity.discovery ? null : policy.redirect(identity.initiatorName);
   if (address !== null) {
     // §13.8: in a redirect, TargetAddress has no portal group tag.
     return {

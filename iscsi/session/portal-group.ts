@@ -102,8 +102,8 @@ export function loginPolicy(
       removePending: (challenge) => void pendingChallenges.delete(challenge.toString("hex")),
     },
     isReady: () => authority.isReady(),
-    redirect: () => {
-      const redirect = authority.redirect();
+    redirect: (initiatorName) => {
+      const redirect = authority.redirect(initiatorName);
       return redirect === null ? null : withHostFor(redirect.address, localHost);
     },
     proof: ({ initiatorName, discovery, targetName }) => {

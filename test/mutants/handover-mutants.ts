@@ -105,8 +105,8 @@ export const handoverMutants: readonly Mutant[] = [
     },
     {
       name: "bypass: a slow pinned brick is awaited",
-      file: "brick/cluster/placement/pins.ts",
-      text: " && !brick.isBypassed",
+      file: "brick/cluster/placement/placement.ts",
+      text: " && !isBypassed(brick)",
       instead: "",
       scenario: "a slow pinned brick is bypassed, and catches up when it is well",
     },
@@ -153,6 +153,13 @@ export const handoverMutants: readonly Mutant[] = [
       scenario: "a bypassed brick is taken back in the very state in which another one is down",
     },
     {
+      name: "bypass: a disk without peers counts as well",
+      file: "control/membership/impairments.ts",
+      text: "hasVerdict ? 0 : Infinity",
+      instead: "Infinity",
+      scenario: "a slow disk stays named while the only other one of its class is down",
+    },
+    {
       name: "bypass: relapses are not counted",
       file: "control/membership/impairments.ts",
       text: "last.count + 1",
@@ -188,6 +195,20 @@ export const handoverMutants: readonly Mutant[] = [
       text: " && gateway === watched.gateway",
       instead: "",
       scenario: "a volume does not go back and forth with its host, nor against the host's wish",
+    },
+    {
+      name: "moves: a drain ignores where hosts are redirected",
+      file: "control/planning/gateway-planner.ts",
+      text: "brick === null ? path",
+      instead: "true ? path",
+      scenario: "a drain sends each host and its volumes to the same brick, in one move",
+    },
+    {
+      name: "moves: a volume leaves its host's only portal",
+      file: "control/planning/gateway-planner.ts",
+      text: " && isFree",
+      instead: "",
+      scenario: "a slow brick keeps a volume whose host has no other path, and gets none back soon",
     },
     {
       name: "moves: a drain gives all volumes to one brick",

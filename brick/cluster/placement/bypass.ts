@@ -35,6 +35,10 @@ export function bricksToBypass(state: ClusterState): Set<BrickNumber> {
   return bypassed;
 }
 
+export function hasSickDisk({ impairment }: BrickRecord): boolean {
+  return impairment === "hung" || impairment === "slow";
+}
+
 /** Whether a write may wait for this brick: it is up, and not bypassed. */
 export function isInWritePath(brick: BrickRecord | undefined): boolean {
   return isReachable(brick) && !brick!.isBypassed;

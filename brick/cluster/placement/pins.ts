@@ -2,7 +2,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { brickOf, type ClusterState, type VolumeRecord } from "../cluster-state.ts";
 import { domainCount } from "./failure-domain.ts";
 import { isOutOfSpace } from "./full-bricks.ts";
-import { isLasting, takesNew } from "./placement.ts";
+import { isLasting, isOpenForUpkeep } from "./placement.ts";
 import { mayGrowOn } from "./slack.ts";
 
 /**
@@ -75,7 +75,7 @@ export function replicasWithPins(state: ClusterState, shard: number, usual: numb
 /** Whether a pinned brick accepts new data now: it is not down, full, bypassed or draining. */
 export function isPinOpen(state: ClusterState, pin: BrickNumber): boolean {
   const brick = brickOf(state, pin);
-  return brick !== undefined && takesNew(brick) && !brick.isBypassed;
+  return brick !== undefined && isOpenForUpkeep(brick);
 }
 
 /** Whether a pinned brick may fetch what it lacks now. That work leaves hosts their space. */

@@ -178,6 +178,25 @@ export function takesNew(brick: BrickRecord): boolean {
   return brick.status === "up" && canTake(brick);
 }
 
+/** Whether the brick takes data that can wait or go elsewhere, as coding and rebalancing do. */
+export function isOpenForUpkeep(brick: BrickRecord): boolean {
+  return takesNew(brick) && !isBypassed(brick);
+}
+
+/**
+ * Chooses one of the bricks by a hash of at least 8 bytes, a preferred one if there is any.
+ * The choice lasts while other bricks come and go. Null if there is no brick.
+ */
+export function chooseBrick(
+  bricks: readonly BrickRecord[],
+  key: Buffer,
+  isPreferred: (brick: BrickRecord) => boolean,
+): BrickNumber | null {
+  const among = bricks.some(isPreferred) ? bricks.filter(isPreferred) : bricks;
+  const equal = among.map(({ number }) => ({ number, weight: 1, domain: "" }));
+  return new Placement(equal).order(key)[0] ?? null;
+}
+
 function isBypassed(brick: BrickRecord): boolean {
   return brick.isBypassed === true;
 }

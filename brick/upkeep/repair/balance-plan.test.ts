@@ -72,12 +72,13 @@ test("chunks move only to bricks marked as rebalance targets, however empty othe
   for (const [key, holders] of placed(state, 3)) assert.equal(move(state, key, holders), null);
 });
 
-test("nothing moves to a brick that is down, full, draining or failed", () => {
+test("nothing moves to a brick that is down, full, bypassed, draining or failed", () => {
   for (const facts of [
     { status: "down", reachable: false },
     { status: "draining" },
     { status: "failed", reachable: false },
     { full: true },
+    { isBypassed: true },
   ] as const) {
     const state = stateOf({}, {}, {}, { ...empty, ...facts });
     assert.equal(rebalancingBricks(state), "");

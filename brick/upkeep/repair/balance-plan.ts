@@ -6,7 +6,7 @@ import {
   usedShareOf,
 } from "../../cluster/cluster-state.ts";
 import { domainCount, domainsOf, isLasting } from "../../cluster/placement/failure-domain.ts";
-import { lastingPlacement } from "../../cluster/placement/placement.ts";
+import { isOpenForUpkeep, lastingPlacement } from "../../cluster/placement/placement.ts";
 import { compare, type Redundancy } from "../../cluster/placement/redundancy.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { copyBytesOf } from "../../map/table/stored-parts.ts";
@@ -38,7 +38,7 @@ export function balanceGoal(state: ClusterState): string | null {
 
 function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
   const brick = brickOf(state, number);
-  return brick?.status === "up" && brick.reachable && brick.rebalancing && !brick.full;
+  return brick?.rebalancing === true && isOpenForUpkeep(brick);
 }
 
 /** Plans the moves of a chunk's copies or fragments. They wait while any of its holders is away. */

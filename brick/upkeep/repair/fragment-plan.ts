@@ -3,7 +3,7 @@ import { noOwner } from "../../chunk/owner.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { domainsOf } from "../../cluster/placement/failure-domain.ts";
-import { takesNew } from "../../cluster/placement/placement.ts";
+import { isOpenForUpkeep, takesNew } from "../../cluster/placement/placement.ts";
 import { stays } from "../../cluster/placement/redundancy.ts";
 import { type Code, fragmentBricks, mayTakeFragment, widthOf } from "../../cluster/volume-codes.ts";
 import type { Extent } from "../../map/table/grain.ts";
@@ -50,7 +50,10 @@ export function planFragmentRepairs(
   const isUp = (brick: BrickNumber) => isReachable(brickOf(state, brick));
   // A chunk with exactly k fragments is as close to loss as one with a single copy.
   const living = holders.filter(isUp).length - dataFragments! + 1;
-  return fragmentBricks(state, code, key, sound, canTake).flatMap<RepairTask | "stuck">(
+  const isOpen = (brick: BrickNumber) => isOpenForUpkeep(brickOf(state, brick)!) && canTake(brick);
+  // Repair cannot wait, so a bypassed brick takes what no other one can.
+  const preferred = fragmentBricks(state, code, key, sound, isOpen);
+  return fragmentBricks(state, code, key, preferred, canTake, sound).flatMap<RepairTask | "stuck">(
     (target, index) => {
       if (sound[index] !== 0) return [];
       const holder = holders[index] ?? 0;

@@ -10,7 +10,7 @@ import {
   putsMax,
 } from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
-import { takesNew } from "../../cluster/placement/placement.ts";
+import { isOpenForUpkeep } from "../../cluster/placement/placement.ts";
 import { type Code, fragmentBricks } from "../../cluster/volume-codes.ts";
 import { LentMemory } from "../../memory/lent-memory.ts";
 import type { Clock } from "../../platform/platform.ts";
@@ -50,7 +50,8 @@ export class FragmentWriter {
     near: readonly BrickNumber[],
     mayTake: (brick: BrickNumber) => boolean,
   ): Promise<BrickNumber[] | null> {
-    const canTake = (brick: BrickNumber) => takesNew(brickOf(state, brick)!) && mayTake(brick);
+    const canTake = (brick: BrickNumber) =>
+      isOpenForUpkeep(brickOf(state, brick)!) && mayTake(brick);
     const holders = fragmentBricks(state, code, key, [], canTake, near);
     if (holders.includes(0)) return null;
     const dataFragments = code.dataFragments!;

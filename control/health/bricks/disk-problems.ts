@@ -79,7 +79,7 @@ function outlookOf({ permanentAfterMs }: HealthInput, brick: BrickRecord) {
   if (brick.isBypassed) {
     return {
       doing:
-        "writes bypass the brick, and get all their copies on others; it returns once its disk has been well for a while",
+        "writes bypass the brick, as long as others have space for all their copies; it returns once its disk has been well for a while",
       remedy: `if it persists, \`endisk brick drain ${brick.number}\` and replace the disk`,
       labels: ["bypassed brick"],
     };

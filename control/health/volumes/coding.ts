@@ -67,11 +67,13 @@ function shortage(state: ClusterState, volume: VolumeRecord): string | null {
   if (obstacle !== null) return `${obstacle}: add a brick, or choose another code`;
   if (closed.length === 0) return null;
   const away = closed.filter(({ status }) => status === "down");
-  const numbers = (away.length > 0 ? away : closed).map(({ number }) => number);
-  const named = `${bricksText(numbers)} ${isAre(numbers.length)}`;
-  return away.length > 0
-    ? `${named} down, and too few others can take the data: start what is down`
-    : `${named} ${closed.every(({ full }) => full) ? "" : "nearly "}full, and the new form needs space before it frees any: free some, or add a brick`;
+  const sick = closed.filter(({ isBypassed }) => isBypassed);
+  const named = (bricks: typeof closed) =>
+    `${bricksText(bricks.map(({ number }) => number))} ${isAre(bricks.length)}`;
+  const tooFew = "and too few others can take the data";
+  if (away.length > 0) return `${named(away)} down, ${tooFew}: start what is down`;
+  if (sick.length > 0) return `${named(sick)} bypassed, ${tooFew}: check the disk, or add a brick`;
+  return `${named(closed)} ${closed.every(({ full }) => full) ? "" : "nearly "}full, and the new form needs space before it frees any: free some, or add a brick`;
 }
 
 /** The volumes with cold data that do not have their form yet. */

@@ -3,6 +3,7 @@ import {
   type ClusterState,
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
+import { isInWritePath } from "../../../brick/cluster/placement/bypass.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { isBelowShare, strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
 import { takesNew } from "../../../brick/cluster/placement/placement.ts";
@@ -74,7 +75,7 @@ export function rebalancedBricks(state: ClusterState): BrickRecord[] {
     (isAllMoved(state) && !strandedBricks(state).includes(brick));
   const isClosed = ({ full, number }: BrickRecord) => full || !stays(state, number);
   return Object.values(state.bricks).filter(
-    (brick) => brick.rebalancing && (isClosed(brick) || (isReachable(brick) && isOver(brick))),
+    (brick) => brick.rebalancing && (isClosed(brick) || (isInWritePath(brick) && isOver(brick))),
   );
 }
 

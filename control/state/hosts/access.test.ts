@@ -211,16 +211,19 @@ test("loopback addresses are recognised, and similar host names are not", () => 
   }
 });
 
-test("only a draining brick redirects initiators, to the next brick that is up", () => {
+test("only a draining brick redirects initiators, and spreads them over bricks that are up", () => {
   const cluster = new TestCluster(3);
-  assert.equal(redirectTarget(cluster.state, 2), null);
+  const hosts = Array.from({ length: 20 }, (_, at) => `iqn.2026-11.example:${at}`);
+  const targetsOf = (brick: number) =>
+    [...new Set(hosts.map((host) => redirectTarget(cluster.state, brick, host)))].sort();
+  assert.deepEqual(targetsOf(2), [null]);
   cluster.ok({ type: "drainBrick", number: 2, drain: true });
-  assert.equal(redirectTarget(cluster.state, 2), "10.0.0.3:2");
-  assert.equal(redirectTarget(cluster.state, 1), null);
+  assert.deepEqual(targetsOf(2), ["10.0.0.1:2", "10.0.0.3:2"]);
+  assert.deepEqual(targetsOf(1), [null]);
   cluster.down(3);
-  assert.equal(redirectTarget(cluster.state, 2), "10.0.0.1:2");
+  assert.deepEqual(targetsOf(2), ["10.0.0.1:2"]);
   cluster.down(1);
-  assert.equal(redirectTarget(cluster.state, 2), null);
+  assert.deepEqual(targetsOf(2), [null]);
 });
 
 test("a volume cannot take the name of the cluster-wide iSCSI target", () => {

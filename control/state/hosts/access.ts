@@ -1,6 +1,10 @@
+import { blake3 } from "../../../brick/blake3.ts";
 import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { takesWork } from "../../../brick/cluster/placement/bypass.ts";
+import { chooseBrick } from "../../../brick/cluster/placement/placement.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import type { InitiatorRecord } from "../../../brick/cluster/records/initiator-records.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
 
 /**
  * Decides whether a host may use a volume, and whether it must authenticate. A new volume is open
@@ -89,15 +93,20 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * The portal to which a draining brick redirects initiators. Null if this brick is not draining, or
- * no other brick is up.
+ * The brick to which a draining one redirects a host. Null if this brick is not draining, or no
+ * other one is up. The host's name decides, so hosts spread, and a login that has proven nothing
+ * yet learns nothing about volumes.
  */
-export function redirectTarget(state: ClusterState, self: number): string | null {
+export function redirectBrick(state: ClusterState, self: number, host: string): BrickNumber | null {
   if (state.bricks[self]?.status !== "draining") return null;
-  const serving = Object.values(state.bricks)
-    .filter((brick) => brick.status === "up" && brick.reachable && !brick.witness)
-    .sort((a, b) => a.number - b.number);
-  // Take the next brick by number, so that several draining bricks choose different ones.
-  const next = serving.find((brick) => brick.number > self) ?? serving[0];
-  return next === undefined ? null : portalAddressOf(next, state.bricks[self]);
+  const serving = Object.values(state.bricks).filter(
+    (brick) => brick.status === "up" && brick.reachable && !brick.witness,
+  );
+  return chooseBrick(serving, blake3(Buffer.from(host)), (it) => takesWork(it) && !it.spare);
+}
+
+/** The portal address of the `redirectBrick`. */
+export function redirectTarget(state: ClusterState, self: number, host: string): string | null {
+  const to = redirectBrick(state, self, host);
+  return to === null ? null : portalAddressOf(state.bricks[to]!, state.bricks[self]);
 }

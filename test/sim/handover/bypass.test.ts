@@ -1,6 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
+import { canCodeNow, fragmentBricks } from "../../../brick/cluster/volume-codes.ts";
+import { workerBrickOf } from "../../../brick/cluster/worker-brick.ts";
+import type { Extent } from "../../../brick/map/table/grain.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
+import { planFragmentRepairs } from "../../../brick/upkeep/repair/fragment-plan.ts";
+import type { RepairTask } from "../../../brick/upkeep/repair/repair-plan.ts";
 import { missingOnPin, shortOfCopies } from "../engine/copies.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { watchLeases } from "../testing/leases.ts";
@@ -166,4 +172,33 @@ test("a slow brick gets replicas again once its machine is the only other one", 
   await cluster.takeDown(4);
   await useFor(cluster, 1, 1000);
   assert.ok(replicasOf(cluster.shard()).includes(3));
+});
+
+test("a slow disk stays named while the only other one of its class is down", async () => {
+  const cluster = await SimCluster.start({ deviceClasses: ["ssd", "ssd", "hdd"] });
+  cluster.sicken(1, 100, 90_000);
+  await cluster.until(() => cluster.state.bricks[1]!.impairment === "slow");
+  await cluster.takeDown(2);
+  await cluster.run(30_000);
+  assert.equal(cluster.state.bricks[1]!.impairment, "slow");
+});
+
+test("upkeep gives a bypassed brick no work that another one can do", async () => {
+  const cluster = await SimCluster.start({ bricks: 5 });
+  cluster.sicken(5, slowMs, 60_000);
+  await cluster.until(() => cluster.state.bricks[5]!.isBypassed === true);
+  const { state } = cluster;
+  const code = { copies: 2, dataFragments: 2 } as const;
+  const prng = new Prng(1);
+  const chosen = Array.from({ length: 40 }, () => prng.fill(Buffer.alloc(32))).flatMap((key) => {
+    const lacking = { key, holders: [1, 2, 0], chunkSectors: 128, ...code } as unknown as Extent;
+    const [repair] = planFragmentRepairs(state, code.copies, 0, lacking) as RepairTask[];
+    const worker = workerBrickOf(state, { id: key.toString("hex"), brick: 0 });
+    return [...fragmentBricks(state, code, key), ...repair!.targets, worker];
+  });
+  assert.deepEqual([...new Set(chosen)].sort(), [1, 2, 3, 4]);
+  assert.ok(!canCodeNow(state, { copies: 2, dataFragments: 4 }));
+  const wide = { key: Buffer.alloc(32), holders: [1, 2, 3, 4, 0], dataFragments: 4 } as unknown;
+  const [needed] = planFragmentRepairs(state, 2, 0, wide as Extent) as RepairTask[];
+  assert.deepEqual(needed!.targets, [5]);
 });

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
+import { redirectBrick } from "../../../control/state/hosts/access.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 
@@ -110,4 +111,36 @@ test("a drain shares its volumes out, and they spread to a new brick unless that
   await cluster.submit({ type: "setSettings", balanceVolumes: true });
   await cluster.run(2 * minuteMs);
   assert.deepEqual(counts(), [0, 2, 2, 0, 2]);
+});
+
+test("a drain sends each host and its volumes to the same brick, in one move", async () => {
+  const { cluster, moves, counts } = await sceneWith(8, []);
+  const uuids = Object.keys(cluster.state.attachments);
+  let portalOf = (_host: string): BrickNumber | null => 1;
+  for (const node of cluster.nodes.values()) {
+    node.hosts = () =>
+      uuids
+        .map((uuid, at) => ({ name: `host ${at}`, alias: "", isLocal: false, volumes: [uuid] }))
+        .filter(({ name }) => portalOf(name) === node.number);
+  }
+  await cluster.submit({ type: "drainBrick", number: 1, drain: true });
+  await cluster.run(1000);
+  portalOf = (host) => redirectBrick(cluster.state, 1, host);
+  await cluster.run(3 * minuteMs);
+  assert.equal(moves.length, 8);
+  assert.ok(counts()[0] === 0 && counts()[1]! > 0 && counts()[2]! > 0, `${counts()}`);
+});
+
+test("a slow brick keeps a volume whose host has no other path, and gets none back soon", async () => {
+  const cases: [Host, number][] = [
+    [{ portals: [1] }, 0],
+    [{ portals: [1, 2, 3], on: 1 }, 1],
+  ];
+  for (const [host, moveCount] of cases) {
+    const { cluster, moves } = await sceneWith(1, [host]);
+    cluster.sicken(1, 250, 2 * minuteMs);
+    await cluster.until(() => cluster.state.bricks[1]!.isBypassed === true);
+    await cluster.run(5 * minuteMs);
+    assert.deepEqual([moves.length, cluster.state.bricks[1]!.impairment], [moveCount, undefined]);
+  }
 });

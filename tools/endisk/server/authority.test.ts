@@ -147,7 +147,7 @@ test("listeners are notified only when access rules or the login redirect change
   after(0, () => cluster.up(2));
   after(1, () => cluster.ok({ type: "openVolume", name: "disk", open: true }));
   after(2, () => cluster.ok({ type: "drainBrick", number: 1, drain: true }));
-  assert.deepEqual(authority.redirect(), { address: "10.0.0.2:2" });
+  assert.deepEqual(authority.redirect("iqn.2026-11.example:host"), { address: "10.0.0.2:2" });
   after(3, () => cluster.ok({ type: "setDiscoveryChap", chap: chapOf(null) }));
   stop();
   after(3, () => cluster.ok({ type: "setDiscoveryChap", chap: null }));

@@ -86,7 +86,7 @@ export class ClusterAuthority implements Authority {
       seen.orphans === state.orphans &&
       seen.initiators === state.initiators &&
       seen.discoveryChap === state.discoveryChap &&
-      redirectTarget(seen, self) === redirectTarget(state, self);
+      redirectTarget(seen, self, "") === redirectTarget(state, self, "");
     if (!same) this.notify();
   }
 
@@ -150,8 +150,8 @@ export class ClusterAuthority implements Authority {
     return isOrphaned(this.#parts.state(), initiatorPort, volumeName, isByName);
   }
 
-  redirect(): { address: string } | null {
-    const address = redirectTarget(this.#parts.state(), this.#parts.self);
+  redirect(initiatorName: string): { address: string } | null {
+    const address = redirectTarget(this.#parts.state(), this.#parts.self, initiatorName);
     return address === null ? null : { address };
   }
 
