@@ -18,7 +18,7 @@ export const traceMeanings = {
     "Another brick, or this one, has not answered a request in time; look up `messageType` in docs/reference/messages.md.",
   "call.retry": "A request between a portal and a gateway had no answer, and was sent again.",
   "call.refused":
-    "A request was not sent: too many were in flight, or the feature level is too low.",
+    "A message was not sent: too many were in flight, the feature level is too low, or it was too long.",
   "link.changed":
     "These are now the bricks that this one does not reach directly; it relays around them if it can.",
   "raft.election": "This brick stands for election as the Raft leader.",

@@ -4,6 +4,8 @@ import { type Codec, LocalMessage } from "../platform/codec.ts";
 import type { Message, Platform } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { type CallReply, Calls, type Reply } from "./calls.ts";
+import { messageBodyBytesMax } from "./frame.ts";
+import { rawBytes } from "./message.ts";
 
 const kind = { type: 40, level: 1 };
 
@@ -153,4 +155,15 @@ test("a brick's message to itself is encoded if the receiver uses a different co
   );
   start.take(start);
   assert.equal(length, 5);
+});
+
+test("a reply that no frame can hold is dropped", () => {
+  for (const bytes of [messageBodyBytesMax, messageBodyBytesMax + 1]) {
+    const [client, serving] = [new Start(1, 1), new Start(2, 1)];
+    const row = { ...kind, request: rawBytes, reply: rawBytes };
+    serving.calls.handle(row, (_request, reply) => reply(Buffer.alloc(bytes)));
+    client.ask("all");
+    serving.take(client);
+    assert.equal(serving.sent.length, bytes === messageBodyBytesMax ? 1 : 0);
+  }
 });

@@ -1,10 +1,11 @@
 import { assert } from "../assert.ts";
 import { NumberMap } from "../memory/number-map.ts";
-import { joined } from "../memory/parts.ts";
+import { joined, totalBytes } from "../memory/parts.ts";
 import { type Codec, LocalMessage } from "../platform/codec.ts";
 import type { Message, Platform, TimerHandle } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { type FeatureLevels, ownLevels } from "./feature-level.ts";
+import { messageBodyBytesMax } from "./frame.ts";
 import type { MessageKind, RequestRow } from "./message.ts";
 
 export type CallFault =
@@ -132,14 +133,22 @@ export class Calls {
     });
   }
 
-  /** Serves decoded messages, and ignores malformed ones. The handler may reply later, or never. */
+  /**
+   * Serves decoded messages, and ignores malformed ones. The handler may reply later, or never.
+   * A reply that no frame can hold is dropped, since hosts and tenants decide the size of some.
+   */
   handle<Request, Answer = never>(
     row: MessageKind & { readonly request: Codec<Request>; readonly reply?: Codec<Answer> },
     handler: (request: Request, reply: (value: Answer) => void, from: BrickNumber) => unknown,
   ): void {
     this.serveData(row, (from, received, reply) => {
       const request = received.read(row.request);
-      if (request !== null) handler(request, (value) => reply(row.reply!.encode(value)), from);
+      const answer = (value: Answer) => {
+        const body = row.reply!.encode(value);
+        if (totalBytes(body) <= messageBodyBytesMax) reply(body);
+        else this.#platform.trace("call.refused", { code: "too_long", messageType: row.type });
+      };
+      if (request !== null) handler(request, answer, from);
     });
   }
 

@@ -1,14 +1,15 @@
 import { z } from "zod";
 import type { Calls } from "../../brick/rpc/calls.ts";
+import { messageBodyBytesMax } from "../../brick/rpc/frame.ts";
 import { json, message } from "../../brick/rpc/message.ts";
-import type { BrickNumber } from "../../brick/sizes.ts";
+import { type BrickNumber, KiB } from "../../brick/sizes.ts";
 import { slotCount, type TrafficMeter } from "./traffic.ts";
 
 /** The calls that fetch a brick's hosts and I/O, for the dashboard and for moving volumes. */
 
 const timeoutMs = 1500;
-/** One brick reports at most this many pairs of host and volume. */
-const connectedMax = 8192;
+/** Each of a reply's two lists is cut at this size, because hosts decide how long they are. */
+const listBytesMax = messageBodyBytesMax / 2 - KiB;
 
 const amount = z.number().min(0);
 
@@ -30,9 +31,11 @@ const activitySchema = z.object({
       alias: z.string().max(255),
       /** The host runs on this brick's machine. */
       isLocal: z.boolean(),
-      volumes: z.array(z.string().max(32)).max(connectedMax),
+      volumes: z.array(z.string().max(32)),
     }),
   ),
+  /** Some hosts were left out. */
+  isPartial: z.boolean(),
 });
 export type BrickActivity = z.infer<typeof activitySchema>;
 
@@ -66,21 +69,32 @@ export const trafficHistoryMessage = message({
 
 export interface ActivitySources {
   readonly meter: TrafficMeter;
-  /** Hosts that are logged in at this brick's portal. */
+  /** The hosts at this brick's portal, once for each session. */
   hosts(): BrickActivity["hosts"];
 }
 
 export function serveActivity(calls: Calls, { meter, hosts }: ActivitySources): void {
   calls.handle(brickActivityMessage, (_request, reply) => {
-    let left = connectedMax;
-    const connected = hosts().flatMap(({ volumes, ...host }) => {
-      const some = volumes.slice(0, left);
-      left -= some.length;
-      return some.length === 0 ? [] : [{ ...host, volumes: some }];
-    });
-    reply({ traffic: [...meter.now()], hosts: connected });
+    const sessions = Map.groupBy(hosts(), ({ name }) => name);
+    const all = [...sessions.values()].map((ofHost) => ({
+      ...ofHost[0]!,
+      isLocal: ofHost.some(({ isLocal }) => isLocal),
+      volumes: [...new Set(ofHost.flatMap(({ volumes }) => volumes))],
+    }));
+    const using = all.filter(({ volumes }) => volumes.length > 0);
+    const listed = cutToFit(using);
+    const traffic = cutToFit([...meter.now()]);
+    reply({ traffic, hosts: listed, isPartial: listed.length < using.length });
   });
   calls.handle(trafficHistoryMessage, ({ volume }, reply) => reply(meter.history(volume)));
+}
+
+function cutToFit<Entry>(list: readonly Entry[]): Entry[] {
+  let leftBytes = listBytesMax;
+  return list.filter((entry) => {
+    leftBytes -= Buffer.byteLength(JSON.stringify(entry)) + 1;
+    return leftBytes >= 0;
+  });
 }
 
 /** Resolves to null if the brick does not answer. */

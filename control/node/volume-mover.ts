@@ -24,7 +24,7 @@ import { brickActivityMessage } from "./activity.ts";
 
 const lookEveryMs = 20_000;
 const betweenMovesMs = 3000;
-/** Until a brick comes or goes, a volume moves at most this often. */
+/** Until a brick comes or goes, the leader tries to move a volume at most this often. */
 const restMs = 30 * 60_000;
 /** An evacuation does not wait longer to learn where the hosts are. */
 const evacuationAskMs = 200;
@@ -102,11 +102,13 @@ export class VolumeMover {
     });
     if (move === null) return lookEveryMs;
     const watched = this.#watched.get(move.uuid)!;
+    const epochOf = () => control.state().attachments[move.uuid]?.epoch;
+    const epoch = epochOf();
+    // A move that fails counts too, or a host that prevents moves would keep all others waiting.
+    watched.dueMs = nowMs + restMs;
     attachments.moveOn(move.uuid, move.to);
     await pauseFor(platform.clock, betweenMovesMs);
-    const hasMoved = control.state().attachments[move.uuid]?.brick === move.to;
-    watched.dueMs = nowMs + (hasMoved ? restMs : control.timing.stableAfterMs);
-    if (hasMoved) {
+    if (epochOf() !== epoch) {
       watched.gateway = move.to;
       worker.noteProgress();
     }
@@ -160,7 +162,7 @@ export class VolumeMover {
           paths.get(uuid)!.push({ brick, host, isLocal });
         }
       }
-      return activity !== null;
+      return activity?.isPartial === false;
     });
     const isComplete = (await Promise.all(asked)).every(Boolean);
     return { served: servedVolumes(control.state(), paths), isComplete };

@@ -185,8 +185,8 @@ export const handoverMutants: readonly Mutant[] = [
     {
       name: "moves: a volume has no rest",
       file: "control/node/volume-mover.ts",
-      text: "hasMoved ? restMs",
-      instead: "false ? restMs",
+      text: "nowMs + restMs",
+      instead: "nowMs",
       scenario: "a volume does not go back and forth with its host, nor against the host's wish",
     },
     {
@@ -209,6 +209,13 @@ export const handoverMutants: readonly Mutant[] = [
       text: " && isFree",
       instead: "",
       scenario: "a slow brick keeps a volume whose host has no other path, and gets none back soon",
+    },
+    {
+      name: "moves: a list of hosts is not cut",
+      file: "control/node/activity.ts",
+      text: "leftBytes >= 0",
+      instead: "true",
+      scenario: "thousands of sessions crash no brick, and only a cut list of hosts stops moves",
     },
     {
       name: "moves: a drain gives all volumes to one brick",

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import { askActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { redirectBrick } from "../../../control/state/hosts/access.ts";
 import { sized } from "../../tiers/run-size.ts";
@@ -142,5 +143,29 @@ test("a slow brick keeps a volume whose host has no other path, and gets none ba
     await cluster.until(() => cluster.state.bricks[1]!.isBypassed === true);
     await cluster.run(5 * minuteMs);
     assert.deepEqual([moves.length, cluster.state.bricks[1]!.impairment], [moveCount, undefined]);
+  }
+});
+
+test("a host that takes its volumes back at once keeps no other volume waiting", async () => {
+  const { cluster, moves } = await sceneWith(25, [{ portals: [2] }]);
+  cluster.world.traces.on("attachment.moving", { to: 2 }, ({ fields }) => {
+    cluster.world.after(500, () => void cluster.volumeAt(2, String(fields.volume))!.moveTo(1));
+  });
+  await cluster.run(4 * minuteMs);
+  assert.equal(moves.length, 2 * 25);
+});
+
+test("thousands of sessions crash no brick, and only a cut list of hosts stops moves", async () => {
+  for (const hostCount of [1, 4000]) {
+    const { cluster } = await sceneWith(1, []);
+    const [volumes, alias] = [Object.keys(cluster.state.attachments), "€".repeat(63)];
+    const sessions = Array.from({ length: 4000 }, (_, at) => {
+      return { name: String(at % hostCount).padStart(223, "x"), alias, isLocal: false, volumes };
+    });
+    cluster.node(2).hosts = () => sessions;
+    await cluster.run(2 * minuteMs);
+    const activity = await cluster.world.complete(askActivity(cluster.node(1).calls, 2));
+    const expected = hostCount === 1 ? [false, 2] : [true, 1];
+    assert.deepEqual([activity?.isPartial, cluster.volumeHolder(volumeName)], expected);
   }
 });
