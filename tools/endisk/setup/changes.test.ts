@@ -85,7 +85,7 @@ test("a brick remembers a given device class until it is told to detect it again
   assert.equal((await start({ data })).deviceClass, "hdd");
   assert.equal((await start({ data, deviceClass: "ssd" })).deviceClass, "ssd");
   assert.equal((await setUp(data, { deviceClass: "auto" })).deviceClass, undefined);
-  assert.throws(() => wishesOf({ deviceClass: "nvme" }), /must be ssd, hdd or auto/);
+  assert.throws(() => wishesOf({ deviceClass: "nvme" }), /must be ssd \(any flash\), hdd or auto/);
   const file = { path: "endisk.conf", text: "device-class = hdd" };
   assert.throws(() => refuseOverridden({ deviceClass: "ssd" }, data, file), /"device-class = hdd"/);
 });
