@@ -23,6 +23,8 @@ export const stopSteps = {
 export type StopStep = keyof typeof stopSteps;
 
 const pollMs = 10;
+/** A busy cluster may renew a lease late. After a longer gap, there is hardly a quorum. */
+const leaseGapMsMax = 1000;
 /** A portal that has forwarded nothing for this long counts as unused. */
 const quietMs = 200;
 
@@ -38,7 +40,11 @@ export async function handOverWork(
   const { clock } = node.platform;
   const { boot } = node.store.superblock;
   const state = () => control.state();
-  const isUseful = () => control.leaseValid(clock.nowMs()) && survivesStops(state());
+  let leasedMs = clock.nowMs();
+  const isUseful = () => {
+    if (control.leaseValid(clock.nowMs())) leasedMs = clock.nowMs();
+    return clock.nowMs() - leasedMs < leaseGapMsMax && survivesStops(state());
+  };
   const step = (name: StopStep, isDone: () => boolean | Promise<boolean>) =>
     isUseful() ? repeat(node, name, async () => !isUseful() || isDone()) : undefined;
 

@@ -46,6 +46,13 @@ export const handoverMutants: readonly Mutant[] = [
       scenario: "the bricks of a machine stop together, and give nothing to each other",
     },
     {
+      name: "stop: a late lease cancels the handover",
+      file: "control/node/planned-stop.ts",
+      text: "const leaseGapMsMax = 1000",
+      instead: "const leaseGapMsMax = 1e-9",
+      scenario: "a stop hands over although the brick's lease has just lapsed",
+    },
+    {
       name: "stop: a step has no deadline",
       file: "control/node/planned-stop.ts",
       text: "late.resolve(true);",

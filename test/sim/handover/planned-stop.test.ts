@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type StopStep, stopSteps } from "../../../control/node/planned-stop.ts";
 import { previewCommand } from "../../../control/state/committed-entry.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { watchLeases } from "../testing/leases.ts";
 import { assertBelow, roles, sceneFor, useFor } from "./scene.ts";
@@ -88,4 +89,18 @@ test("a stop ends in time although the brick is cut off at one of its steps", as
     await cluster.stop(victim);
     await cluster.disk.verify({ through: portal, retry: true });
   }
+});
+
+test("a stop hands over although the brick's lease has just lapsed", async () => {
+  const { cluster, victim } = await sceneFor("replica");
+  const { clock } = cluster.world;
+  const leader = cluster.raftLeader;
+  cluster.lose(leader, messageType.keepalive);
+  await cluster.until(() => !cluster.isLeased(victim));
+  cluster.beginStop(victim);
+  const sinceMs = clock.nowMs;
+  cluster.lose(null);
+  await cluster.until(() => !cluster.nodes.has(victim));
+  assert.ok(cluster.isDown(victim) && cluster.state.bricks[victim]!.isStopping);
+  assertBelow(clock.nowMs - sinceMs, 3000, "the stop");
 });
