@@ -23,7 +23,8 @@ export const handoverScenarios: readonly Scenario[] = [
     about: "SIGTERM of a backup replica, the Raft leader and the gateway in turn",
     rounds: 10,
     promised: { ...unharmed, eventPauseMsMax: 250 },
-    begin: plainly({}, (stage, round) =>
+    // At the usual rate, new bricks saturate two cores, and commands take 200 ms without any event.
+    begin: plainly({ commandsPerSecond: 100 }, (stage, round) =>
       strike(stage, round, roles, async (victim) => {
         await stage.stopBrick(victim);
         await sleep(awayMs);

@@ -11,6 +11,7 @@ import type { CopiedBytes, Round } from "./rounds.ts";
 /** A cluster of brick processes under verified load, for one scenario. */
 
 export interface StageOptions {
+  commandsPerSecond?: number;
   bricks: number;
   /** Copies that the volume keeps. */
   copies: number;
@@ -29,7 +30,7 @@ const areaBytesDefault = 32 * 1024 * 1024;
 const strideBytes = grainsPerShardRun * grainBytes;
 const depth = 16;
 /** About 15 MB/s: low enough that pauses come from the failure, not from a busy CPU. */
-const commandsPerSecond = 400;
+const commandsPerSecondDefault = 400;
 /** Number of commands to run before, during and after the failure. */
 const commandsEachTime = 300;
 const pulseMs = 50;
@@ -72,7 +73,7 @@ export class Stage {
       areaBytes: options.areaBytes ?? areaBytesDefault,
       strideBytes,
       depth,
-      commandsPerSecond,
+      commandsPerSecond: options.commandsPerSecond ?? commandsPerSecondDefault,
       seed,
       log,
       ...(silentMsMax !== undefined && { silentMsMax }),

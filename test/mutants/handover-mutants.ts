@@ -225,6 +225,13 @@ export const handoverMutants: readonly Mutant[] = [
       scenario: "thousands of sessions crash no brick, and only a cut list of hosts stops moves",
     },
     {
+      name: "moves: the old gateway's answer is not awaited",
+      file: "brick/volume/forward/forward-client.ts",
+      text: "!this.#isUp(asking.at)",
+      instead: "true",
+      scenario: "a write succeeds although the news of a move overtakes the old gateway's answer",
+    },
+    {
       name: "moves: a drain gives all volumes to one brick",
       file: "control/planning/gateway-planner.ts",
       text: "loads.add(volume, to);",

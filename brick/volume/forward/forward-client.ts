@@ -59,6 +59,8 @@ const piecesMax = 8;
 const attemptsMax = 4;
 /** Thousands of requests may be resent at once, and one search for slow commands serves all. */
 const examineEveryMs = 20;
+/** The news of a handover can overtake the old gateway's answers. They spare hosts a BUSY. */
+const lastAnswerMsMax = 200;
 
 /** `elsewhere` means that the command was not executed, and its gateway must be located again. */
 export type Forwarded<T> = T | "elsewhere";
@@ -75,7 +77,7 @@ export interface ForwardTarget {
 interface CommandInFlight {
   readonly sinceMs: number;
   readonly uuid: string;
-  readonly epoch: number;
+  readonly at: AttachmentRecord;
   readonly cancel: () => void;
 }
 
@@ -89,6 +91,7 @@ export class ForwardClient {
   readonly #timeoutMs: number;
   /** Whether the attachment with this epoch is still held. */
   readonly #stands: (uuid: string, epoch: number) => boolean;
+  readonly #isUp: (at: AttachmentRecord) => boolean;
   #sequenceNext = 1;
   /** The id for the next read, by which a gateway knows a request that was resent. */
   #readNext = 1;
@@ -109,6 +112,8 @@ export class ForwardClient {
     calls: Calls;
     timeoutMs: number;
     stands: (uuid: string, epoch: number) => boolean;
+    /** Whether the process that had this attachment is still up. */
+    isUp: (at: AttachmentRecord) => boolean;
     /** Called for slow commands, whenever a request is sent again. */
     waiting: (uuid: string, sinceMs: number) => void;
   }) {
@@ -116,6 +121,7 @@ export class ForwardClient {
     this.#calls = deps.calls;
     this.#timeoutMs = deps.timeoutMs;
     this.#stands = deps.stands;
+    this.#isUp = deps.isUp;
     this.#waiting = deps.waiting;
     deps.calls.serve(volumeConfirmMessage, (from, body, reply, boot) =>
       this.#confirm({ from, boot }, body, reply),
@@ -132,14 +138,15 @@ export class ForwardClient {
     reply(isWanted ? encodeForwardReply([]) : encodeForwardFault({ code: "cancelled" }));
   }
 
-  /** Fails the commands in flight whose gateway is gone and so will never answer. */
+  /** Fails the commands in flight whose gateway is gone, unless their answer is on its way. */
   onState(): void {
     for (const [uuid, open] of this.#openByVolume)
       if (open.size === 0) this.#openByVolume.delete(uuid);
     for (const asking of [...this.#inFlight]) {
-      if (this.#stands(asking.uuid, asking.epoch)) continue;
+      if (this.#stands(asking.uuid, asking.at.epoch)) continue;
       this.#inFlight.delete(asking);
-      asking.cancel();
+      if (!this.#isUp(asking.at)) asking.cancel();
+      else this.#platform.clock.after(lastAnswerMsMax, asking.cancel);
     }
   }
 
@@ -274,7 +281,7 @@ export class ForwardClient {
         this.#inFlight.delete(asking);
       };
       cancels.add(cancel);
-      const asking = this.#begin(request, cancel);
+      const asking = this.#begin(target, cancel);
       const body = [encodeForward(request), ...data];
       const sending = this.#send(brick, type, body, (answer, sendings) => {
         end();
@@ -306,13 +313,14 @@ export class ForwardClient {
   }
 
   #ask(
-    { at, task }: ForwardTarget,
+    target: ForwardTarget,
     type: MessageKind,
     request: ForwardRequest,
     data: readonly Buffer[] = [],
   ): Promise<ForwardReply | null> {
+    const { at, task } = target;
     return new Promise((resolve) => {
-      const asking = this.#begin(request, () => {
+      const asking = this.#begin(target, () => {
         this.#inFlight.delete(asking);
         sending.stop();
         resolve(null);
@@ -354,8 +362,8 @@ export class ForwardClient {
     }
   };
 
-  #begin({ uuid, epoch }: ForwardRequest, cancel: () => void): CommandInFlight {
-    const asking = { uuid, epoch, cancel, sinceMs: this.#platform.clock.nowMs() };
+  #begin({ uuid, at }: ForwardTarget, cancel: () => void): CommandInFlight {
+    const asking = { uuid, at, cancel, sinceMs: this.#platform.clock.nowMs() };
     this.#inFlight.add(asking);
     return asking;
   }

@@ -113,6 +113,7 @@ class Pair {
       calls: this.calls,
       timeoutMs: clientMs,
       stands: () => this.stands,
+      isUp: () => false,
       waiting: () => {},
     });
   }

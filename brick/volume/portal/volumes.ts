@@ -163,6 +163,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       timeoutMs: this.#options.operationDeadlineMs + forwardSlackMs,
       waiting: (uuid, sinceMs) => this.noteWaitForGateway(uuid, sinceMs),
       stands: (uuid, epoch) => this.attachments.stands(uuid, epoch),
+      isUp: (at) => this.attachments.answers(at),
     });
     this.#forwarded = new ForwardService(platform, calls, (uuid, epoch) =>
       this.attachments.serving(uuid, epoch),

@@ -99,6 +99,7 @@ test("a stop hands over although the brick's lease has just lapsed", async () =>
   await cluster.until(() => !cluster.isLeased(victim));
   cluster.beginStop(victim);
   const sinceMs = clock.nowMs;
+  await cluster.run(200);
   cluster.lose(null);
   await cluster.until(() => !cluster.nodes.has(victim));
   assert.ok(cluster.isDown(victim) && cluster.state.bricks[victim]!.isStopping);

@@ -169,3 +169,17 @@ test("thousands of sessions crash no brick, and only a cut list of hosts stops m
     assert.deepEqual([activity?.isPartial, cluster.volumeHolder(volumeName)], expected);
   }
 });
+
+test("a write succeeds although the news of a move overtakes the old gateway's answer", async () => {
+  const { cluster } = await sceneWith(1, []);
+  await cluster.disk.write(0, 4096, { through: 2 });
+  if (cluster.raftLeader !== 3) await cluster.handOver(3);
+  const [uuid] = Object.keys(cluster.state.attachments);
+  cluster.hold(1, 2);
+  void cluster.node(1).volumes.attachments.handOver(uuid!, 3);
+  const written = cluster.disk.askWrite(2, 20, "new");
+  await cluster.until(() => cluster.node(2).control.state().attachments[uuid!]!.brick === 3);
+  cluster.heal();
+  assert.equal(await cluster.answerTo(written), "good");
+  assert.equal(await cluster.disk.readText(2, 20), "new");
+});
