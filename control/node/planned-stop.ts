@@ -1,5 +1,6 @@
 import { type ClusterState, replicasOf } from "../../brick/cluster/cluster-state.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
+import { isOnItsWayOut } from "../planning/view-roles.ts";
 import { survivesStops } from "../state/bricks/condition-commands.ts";
 import { liveMembers } from "../state/shards/shard-commands.ts";
 import type { BrickNode } from "./brick-node.ts";
@@ -15,10 +16,11 @@ export const stopSteps = {
   announce: 1000,
   leader: 1000,
   volumes: 2500,
+  shards: 1000,
   hosts: 1500,
   portal: 700,
   lease: 500,
-  shards: 1000,
+  replicas: 1000,
 } as const;
 export type StopStep = keyof typeof stopSteps;
 
@@ -29,7 +31,7 @@ const leaseGapMsMax = 1000;
 const quietMs = 200;
 
 /**
- * Hands the brick's work to the others, within 9 s. `dismissHosts` ends the sessions of its portal.
+ * Hands the brick's work to the others, within 10 s. `dismissHosts` ends its portal's sessions.
  * Returns early if the cluster does not go on without this brick. Afterwards it can only be closed.
  */
 export async function handOverWork(
@@ -60,6 +62,7 @@ export async function handOverWork(
   // A new leader must hear from every brick, and others that stop with this one must have said so.
   if (isUseful()) await pauseFor(clock, 1.25 * control.timing.keepaliveEveryMs);
   await step("volumes", async () => !(await volumeMover.evacuate()));
+  await step("shards", () => !isStillPrimary(state(), number));
   // ALUA now tells hosts with several paths to use another one.
   await step("hosts", async () => {
     const { forwarded } = volumes.stats;
@@ -70,7 +73,17 @@ export async function handOverWork(
   if (!isUseful()) return;
   await repeat(node, "lease", () => control.surrenderLease().then(() => true));
   // Backup replicas need no lease, so they keep answering until views without them have begun.
-  await repeat(node, "shards", () => !survivesStops(state()) || !isStillListed(state(), number));
+  await repeat(node, "replicas", () => !survivesStops(state()) || !isStillListed(state(), number));
+}
+
+/** Whether the brick leads a shard that the planner can give to another member. */
+function isStillPrimary(state: ClusterState, number: number): boolean {
+  return state.shards.some(
+    (shard) =>
+      shard.primary === number &&
+      shard.candidates.length === 0 &&
+      liveMembers(state, shard).some((brick) => !isOnItsWayOut(state, brick)),
+  );
 }
 
 /** Whether a shard that can go on without the brick still lists it. */

@@ -33,6 +33,8 @@ import {
   isBrieflyBypassed,
   isDraining,
   isFullyReplicated,
+  isOnItsWayOut,
+  isStopping,
   leavingBricks,
   primaryMayLead,
   takesReplicas,
@@ -382,8 +384,7 @@ function chooseCandidates(
   // wait until such a brick responds or is marked down.
   const heard = order.filter((brick) => mayJoin(planning, brick));
   const spacious = heard.filter((brick) => takesReplicas(state, brick));
-  const stops = (brick: BrickNumber) => Number(brickOf(state, brick)!.isStopping === true);
-  spacious.sort((a, b) => stops(a) - stops(b));
+  spacious.sort((a, b) => Number(isStopping(state, a)) - Number(isStopping(state, b)));
   // Add an extra replica if needed, so that this view's writes survive a failure domain's loss.
   for (;;) {
     const [apart] = inOtherDomains(state, [...staying, ...chosen], wanted, spacious.filter(fits));
@@ -500,24 +501,26 @@ function gatewayAmong(
 
 /**
  * Finds fully replicated shards that another member should lead: a gateway, or else a brick that
- * leads at least two shards fewer.
+ * leads at least two shards fewer. A brick that stops gives up all that it leads, at once.
  */
 function planHandovers(planning: Planning, changes: readonly PlannedChange[]): PlannedChange[] {
   const { state, input, leadCounts, wantedOf } = planning;
   const busy = new Set(changes.map((change) => change.shard));
   const handovers: PlannedChange[] = [];
   for (const [number, shard] of state.shards.entries()) {
-    if (planning.handoversLeft <= 0) break;
+    const stops = isStopping(state, shard.primary);
+    if (planning.handoversLeft <= 0 && !stops) continue;
     if (busy.has(number) || !isFullyReplicated(shard, wantedOf(number))) continue;
     if (!primaryMayLead(state, shard)) continue;
     const others = liveMembers(state, shard).filter(
-      (brick) => brick !== shard.primary && input.heard.has(brick) && !isDraining(state, brick),
+      (brick) => brick !== shard.primary && input.heard.has(brick) && !isOnItsWayOut(state, brick),
     );
     const gateway = gatewayAmong(planning, number, [shard.primary, ...others]);
     if (gateway === shard.primary) continue;
     const next = gateway ?? leadCounts.fewest(others);
     if (next === null) continue;
-    if (gateway === null && leadCounts.of(shard.primary) - leadCounts.of(next) < 2) continue;
+    const isEven = leadCounts.of(shard.primary) - leadCounts.of(next) < 2;
+    if (gateway === null && isEven && !stops) continue;
     leadCounts.move(shard.primary, next);
     planning.handoversLeft -= 1;
     handovers.push({ type: "release", shard: number, view: shard.view, primary: shard.primary });
@@ -557,7 +560,7 @@ function choosePrimary(
 ): BrickNumber {
   const others = leaders.filter((brick) => brick !== planning.state.shards[number]!.primary);
   const staying = others.filter(
-    (brick) => members.includes(brick) && !isDraining(planning.state, brick),
+    (brick) => members.includes(brick) && !isOnItsWayOut(planning.state, brick),
   );
   const again = leaders.filter((brick) => !isDraining(planning.state, brick));
   const { leadCounts } = planning;

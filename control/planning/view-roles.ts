@@ -41,3 +41,12 @@ export function isBrieflyBypassed(state: ClusterState, number: BrickNumber): boo
 export function isDraining(state: ClusterState, number: BrickNumber): boolean {
   return brickOf(state, number)?.status === "draining";
 }
+
+export function isStopping(state: ClusterState, number: BrickNumber): boolean {
+  return brickOf(state, number)?.isStopping === true;
+}
+
+/** Whether the brick drains or stops, so that it would soon have to give a shard's lead back. */
+export function isOnItsWayOut(state: ClusterState, number: BrickNumber): boolean {
+  return isDraining(state, number) || isStopping(state, number);
+}

@@ -29,7 +29,7 @@ const areaBytesDefault = 32 * 1024 * 1024;
 /** The workload's address ranges are this far apart, so that every map shard has data. */
 const strideBytes = grainsPerShardRun * grainBytes;
 const depth = 16;
-/** About 15 MB/s: low enough that pauses come from the failure, not from a busy CPU. */
+/** About 15 MB/s: low enough that pauses of seconds come from the failure, not from a busy CPU. */
 const commandsPerSecondDefault = 400;
 /** Number of commands to run before, during and after the failure. */
 const commandsEachTime = 300;

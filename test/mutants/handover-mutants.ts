@@ -53,6 +53,13 @@ export const handoverMutants: readonly Mutant[] = [
       scenario: "a stop hands over although the brick's lease has just lapsed",
     },
     {
+      name: "stop: the brick leads its shards to the end",
+      file: "control/planning/view-planner.ts",
+      text: "isEven && !stops",
+      instead: "isEven",
+      scenario: "a brick that stops gives up the lead of all its shards before its lease",
+    },
+    {
       name: "stop: a step has no deadline",
       file: "control/node/planned-stop.ts",
       text: "late.resolve(true);",

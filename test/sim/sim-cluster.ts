@@ -198,7 +198,7 @@ export class SimCluster extends SimBricks {
   /** Stops the bricks in good order, all at once, as SIGTERM does. */
   async stop(...bricks: readonly BrickNumber[]): Promise<void> {
     for (const brick of bricks) this.beginStop(brick);
-    await this.until(() => !bricks.some((brick) => this.nodes.has(brick)), 9000);
+    await this.until(() => !bricks.some((brick) => this.nodes.has(brick)), 10_000);
   }
 
   /** Adds a delay to each call of the brick's disk. With infinity, the disk hangs. */

@@ -11,8 +11,13 @@ test("a planned stop hardly pauses a host, whatever the brick's role", async () 
   for (const role of roles) {
     const { cluster, victim, portal } = await sceneFor(role);
     const staleLeases = watchLeases(cluster);
+    const primaries: number[] = [];
+    cluster.world.traces.on("brick.stopping", { step: "lease" }, () =>
+      primaries.push(cluster.shard().primary),
+    );
     cluster.beginStop(victim);
     assertBelow(await useFor(cluster, portal, 4000), 150, role);
+    assert.ok(primaries.length === 1 && primaries[0] !== victim, "it leads until its lease ends");
     assert.ok(cluster.isDown(victim) && !cluster.nodes.has(victim));
     await cluster.bringBack(victim);
     await cluster.disk.verify({ through: victim });
@@ -104,4 +109,13 @@ test("a stop hands over although the brick's lease has just lapsed", async () =>
   await cluster.until(() => !cluster.nodes.has(victim));
   assert.ok(cluster.isDown(victim) && cluster.state.bricks[victim]!.isStopping);
   assertBelow(clock.nowMs - sinceMs, 3000, "the stop");
+});
+
+test("a brick that stops gives up the lead of all its shards before its lease", async () => {
+  const cluster = await SimCluster.start({ shardCount: 64 });
+  const ledCount = () => cluster.state.shards.filter(({ primary }) => primary === 2).length;
+  await cluster.until(() => cluster.isWhole() && ledCount() > 16);
+  cluster.beginStop(2);
+  await cluster.untilTrace("brick.stopping", { step: "lease" });
+  assert.equal(ledCount(), 0);
 });
