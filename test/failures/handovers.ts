@@ -81,12 +81,14 @@ function withSickDisk(
         try {
           await endure(stage);
           await cluster.waitFor(`${code} of brick ${victim}`, isNamed, { limitMs: namedMsMax });
-          // The wait for a recovered disk doubles with each relapse. A restart skips it.
-          if (round > 0) await stage.kill(victim);
         } finally {
           disks.delayWrites(victim, 0);
         }
-        if (round > 0) return stage.startAgain(victim);
+        if (round > 0) {
+          // The wait for a recovered disk doubles with each relapse. A restart skips it.
+          await stage.stopBrick(victim);
+          return stage.startAgain(victim);
+        }
         await stage.rejoin([victim], () =>
           cluster.waitFor(`the end of ${code}`, async () => !(await isNamed())),
         );
