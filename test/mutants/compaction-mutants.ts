@@ -107,7 +107,7 @@ export const compactionMutants: readonly Mutant[] = [
     {
       name: "compaction: it waits for a pinned brick that is down",
       file: "brick/upkeep/rewrite/compaction-plan.ts",
-      text: "pins.filter((brick) => isReachable(brickOf(state, brick)))",
+      text: "pins.filter((brick) => isInWritePath(brickOf(state, brick)))",
       instead: "pins",
       scenario: "overwrites go on while the brick of a pinned copy is down",
     },

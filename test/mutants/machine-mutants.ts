@@ -21,8 +21,8 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "witness: it keeps the leadership",
       file: "control/leader.ts",
-      text: "?.witness) this.#handOver(state);",
-      instead: "?.full) this.#handOver(state);",
+      text: ": own.witness &&",
+      instead: ": own.full &&",
       scenario: "a witness hands the leadership on, offers no portal, and replaces no lost brick",
     },
   ]),

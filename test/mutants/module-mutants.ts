@@ -369,16 +369,16 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("control/planning/view-planner.slow.test.ts", [
     {
       name: "a full brick stays in the views of its shards",
-      file: "control/planning/view-planner.ts",
-      text: "    leaving: leavingForSpace(state),\n",
-      instead: "    leaving: new Set(),\n",
+      file: "control/planning/view-roles.ts",
+      text: "...leavingForSpace(state), ",
+      instead: "",
       scenario: "a full brick leaves its shards immediately, and rejoins once it has space",
     },
     {
       name: "a restarted primary stays primary",
-      file: "control/planning/view-planner.ts",
+      file: "control/planning/view-roles.ts",
       text: "isLed(state, shard) && !isDamaged",
-      instead: "isReachable(brickOf(state, shard.primary)) && !isDamaged",
+      instead: "brickOf(state, shard.primary)!.reachable && !isDamaged",
       scenario: "a restarted primary hands over at once, and the shard's members stay the same",
     },
     {

@@ -195,8 +195,8 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
   {
     name: "a restarted brick that has not reported yet is not waited for",
     file: "control/planning/view-planner.ts",
-    text: "if (isReachable(record)) return !input.heard.has(brick);",
-    instead: "if (isReachable(brick)) return false;",
+    text: "return !input.heard.has(brick) ||",
+    instead: "return",
     scenario: "rolling restarts copy nothing if each is shorter than the map rebuild delay",
   },
   {
