@@ -12,7 +12,7 @@ import { KiB } from "../sizes.ts";
  * does not blame its disk.
  */
 
-const diskProbePath = "disk-probe";
+export const diskProbePath = "disk-probe";
 const page = Buffer.alloc(4096, "endisk ");
 const probeEveryMs = 1000;
 const tickMs = 20;

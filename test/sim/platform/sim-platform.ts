@@ -1,4 +1,5 @@
 import { assert } from "../../../brick/assert.ts";
+import { diskProbePath } from "../../../brick/metrics/disk-probe.ts";
 import { type Disk, DiskError, type Platform } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import type { TraceName } from "../../../brick/platform/traces.ts";
@@ -88,7 +89,9 @@ export class SimMachine {
     const { clock, network } = this.#world;
     clock.trace.add((eventKind.boot << 24) | this.brick);
     const guard = (change?: string) => {
-      if (change !== undefined && boot.alive) this.#world.onChange?.(this.brick, change);
+      // The disk probe stores nothing, and would take the place of the steps that tests aim at.
+      const isStep = change !== undefined && !change.endsWith(diskProbePath);
+      if (isStep && boot.alive) this.#world.onChange?.(this.brick, change);
       if (!boot.alive) throw new BrickStopped(`brick ${this.brick} has stopped`);
     };
     const disk: Disk = this.disk.mount(clock, boot, guard);
