@@ -75,7 +75,8 @@ export const changeMutants: readonly Mutant[] = [
       file: "control/membership/membership.ts",
       text: "state.gc.marked < state.gcEpoch ||",
       instead: "Object.keys(state.joinTokens).length > 0 || state.gc.marked < state.gcEpoch ||",
-      scenario: "an idle cluster writes only once a minute for a join token, and then no more",
+      scenario:
+        "an idle cluster writes only once a minute for a join token, and then only its probes",
     },
   ]),
   ...inFile("tools/endisk/setup/changes.test.ts", [

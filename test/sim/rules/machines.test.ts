@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
 import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
+import { diskProbePath } from "../../../brick/metrics/disk-probe.ts";
 import { type BrickNumber, GiB, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";
 import { brickHosts } from "../../../control/api/certificate.ts";
@@ -290,7 +291,7 @@ test("bricks report no more space than their file system has, also if they share
   assert.deepEqual((await statusOf(cluster)).told, []);
 });
 
-test("an idle cluster writes only once a minute for a join token, and then no more", async () => {
+test("an idle cluster writes only once a minute for a join token, and then only its probes", async () => {
   const cluster = await begin("abc");
   await cluster.run(70_000);
   const token = { id: "ab".repeat(8), hash: "cd".repeat(32), lifeMs: 90_000 };
@@ -306,5 +307,5 @@ test("an idle cluster writes only once a minute for a join token, and then no mo
     };
   }
   await cluster.run(70_000);
-  assert.deepEqual([...written], []);
+  assert.deepEqual([...written], [diskProbePath]);
 });
