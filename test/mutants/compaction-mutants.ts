@@ -11,8 +11,8 @@ export const compactionMutants: readonly Mutant[] = [
     {
       name: "compaction: copies of shared chunks may take the reserve",
       file: "brick/upkeep/rewrite/compaction-plan.ts",
-      text: "takesNew(brick) && slackBytesOf(brick) > 0",
-      instead: "true",
+      text: "filter(hasSlack).length >= copies",
+      instead: "length > 0",
       scenario: "copies of a chunk that many grains share stay out of the reserve",
     },
     {

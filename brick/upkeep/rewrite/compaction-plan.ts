@@ -101,8 +101,12 @@ export function planCompaction(
  * includes hidden bytes, and their estimate does not know what is shared.
  */
 export function hasSlackFor(state: ClusterState, copies: number): boolean {
-  const hasSlack = (brick: BrickRecord) => takesNew(brick) && slackBytesOf(brick) > 0;
   return Object.values(state.bricks).filter(hasSlack).length >= copies;
+}
+
+/** Reports lag behind the copies in flight, so a brick needs a margin beyond its reserve. */
+export function hasSlack(brick: BrickRecord): boolean {
+  return takesNew(brick) && slackBytesOf(brick) > (brick.pressure?.reserveBytes ?? 0) / 8;
 }
 
 /** What a rewrite can store while bricks are down. Repair and pinned copies add the rest later. */

@@ -2,7 +2,11 @@ import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-number
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { ClusterDebt } from "../../cluster/placement/debt.ts";
-import { emptiestOrder, localCopyPlacement } from "../../cluster/placement/placement.ts";
+import {
+  emptiestOrder,
+  localCopyPlacement,
+  repairPlacement,
+} from "../../cluster/placement/placement.ts";
 import { growSlackMin, slackOf } from "../../cluster/placement/slack.ts";
 import { hiddenShareOf } from "../../cluster/space-pressure.ts";
 import { changesForm } from "../../cluster/volume-codes.ts";
@@ -20,6 +24,7 @@ import {
   areReleasable,
   askSharing,
   type CompactionPlan,
+  hasSlack,
   hasSlackFor,
   isDegraded,
   obeysReleases,
@@ -337,7 +342,7 @@ export class Compactor {
       walk.pass.isPutOff = true;
       return;
     }
-    const order = mode === "awaited" ? undefined : this.#orderFor(batch[0]!, mode);
+    const order = this.#orderFor(batch.find(({ plan }) => plan.takesSpace) ?? batch[0]!, mode);
     const rewrite = () => this.#rewriter.rewrite(batch, order);
     const areDone = await (mode === "review" ? share.run(rewrite) : rewrite());
     for (const [at, { plan }] of batch.entries()) {
@@ -352,6 +357,12 @@ export class Compactor {
     const state = this.#deps.state();
     const [source] = plan.sources;
     if (source === undefined) return undefined;
+    if (plan.takesSpace) {
+      const rankOf = (brick: BrickNumber) => (hasSlack(state.bricks[brick]!) ? 0 : 1);
+      const near = repairPlacement(state, copies).orderNear(source.key, source.holders);
+      return near.toSorted((a, b) => rankOf(a) - rankOf(b));
+    }
+    if (mode === "awaited") return undefined;
     if (mode === "review") {
       const gateway = state.attachments[this.#branches.writerOf(state, at.branch) ?? ""]?.brick;
       return localCopyPlacement(state, copies, gateway ?? 0).orderNear(source.key);

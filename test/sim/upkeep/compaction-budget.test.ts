@@ -172,6 +172,8 @@ test("copies of a chunk that many grains share stay out of the reserve", async (
   const same = new Prng(1).fill(Buffer.alloc(grainBytes));
   for (const at of offsets) assert.ok((await host.complete(other.write(at, [same]))).ok);
   await host.overfill();
+  const stores = [...cluster.nodes.values()].map(({ store }) => store);
+  const filledBytes = stores.map((store) => store.space().usedBytes);
   // Each grain keeps less than a third of the chunk, and no two keep the same sectors.
   for (const [grain, at] of offsets.entries()) {
     const [first, hole] = [1 + (grain % 64), 1 + Math.floor(grain / 64)];
@@ -185,9 +187,10 @@ test("copies of a chunk that many grains share stay out of the reserve", async (
     }
   }
   await cluster.run(10_000);
-  for (const { store } of cluster.nodes.values()) {
-    const { newBytes, stepBytes } = store.gauge.limits();
-    assert.ok(store.space().usedBytes < newBytes + stepBytes / 2);
+  for (const [at, store] of stores.entries()) {
+    // The host itself may have filled a brick beyond the limit, before others heard of that.
+    const bytesMax = Math.max(store.gauge.limits().newBytes, filledBytes[at]!);
+    assert.ok(store.space().usedBytes <= bytesMax, `brick ${at + 1} has grown into its reserve`);
   }
   await host.overwrite(16 * blocksPerGrain, blocksPerGrain);
   await host.verify();
