@@ -110,7 +110,8 @@ test("a read names the only holder of its chunk, which is down", async () => {
 });
 
 test("a write behind one that has timed out names the lock, and what holds that up", async () => {
-  const { cluster, disk, gateway, backup, lines } = await start();
+  // Writes need every brick's copy, so none can be bypassed.
+  const { cluster, disk, gateway, backup, lines } = await start({ copies: 3 });
   if (cluster.raftLeader !== gateway) await cluster.handOver(gateway);
   hangDisk(cluster, backup);
   const first = disk.askWrite(gateway, 1, "first");
