@@ -10,7 +10,7 @@ import { capability, csiClient } from "../../tools/csi/testing/csi-client-io.ts"
 import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
 import { endProcess } from "../harness/end-process-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { Host } from "../operators/host-io.ts";
+import { Host, hostRoot } from "../operators/host-io.ts";
 import { Lab } from "../operators/machines-io.ts";
 import { buildPackage } from "../operators/packages-io.ts";
 import { root } from "../tiers/tiers.ts";
@@ -76,6 +76,8 @@ after(async () => {
   for (const end of ends.reverse()) await end();
 });
 const file = await buildPackage(lab.folder);
+// The lab's network reaches no Debian mirror.
+hostRoot();
 lab.enterNetwork();
 await lab.prepare(`for n in 1 2 3 4; do ip address add 10.0.0.$n/24 dev ${lab.bridge}; done`);
 /** A program ends with this process, even if that is killed. */

@@ -22,6 +22,7 @@ const nodePackages = [
 const workerPackages = [
   ...nodePackages,
   ...["udev", "kmod", "open-iscsi", "multipath-tools", "linux-image-cloud-amd64", "tiny-initramfs"],
+  "lvm2",
 ];
 const scriptMsMax = 300_000;
 /** How the shell of node-init.sh ends its answer if the script has succeeded. */

@@ -17,7 +17,7 @@ import type { Lab } from "./machines-io.ts";
 
 const packages = [
   ...["udev", "kmod", "open-iscsi", "multipath-tools", "qemu-guest-agent"],
-  ...["e2fsprogs", "xfsprogs"],
+  ...["e2fsprogs", "xfsprogs", "lvm2", "mdadm", "fdisk"],
   // The kernel needs no initrd for an NVMe disk, so it gets the tool that builds one fastest.
   ...["linux-image-cloud-amd64", "tiny-initramfs"],
 ];
@@ -25,6 +25,11 @@ const packages = [
 const waitMsMax = 300_000;
 const pollEveryMs = 100;
 const pollEveryMsMax = 1500;
+
+/** The folder of the host's Debian root. Its first build needs this machine's own network. */
+export function hostRoot(): string {
+  return debianRoot(packages);
+}
 
 /**
  * The arguments with which `setpriv` starts QEMU, without its devices. It boots the kernel of the
@@ -66,7 +71,7 @@ export class Host {
     const host = new Host(lab);
     await lab.prepare(`
       mkdir ${host.#folder}; cd ${host.#folder}; mkdir upper work root
-      mount -t overlay -o lowerdir=${debianRoot(packages)},upperdir=upper,workdir=work overlay root
+      mount -t overlay -o lowerdir=${hostRoot()},upperdir=upper,workdir=work overlay root
       echo host >root/etc/hostname
       printf '[Match]\\nType=ether\\n[Network]\\nAddress=${host.address}/24\\nLinkLocalAddressing=no\\n' \
         >root/etc/systemd/network/lab.network
@@ -90,7 +95,7 @@ export class Host {
     const socket = join(this.#folder, "agent");
     rmSync(socket, { force: true });
     const args = [
-      ...emulatorArgs({ root: debianRoot(packages), folder: this.#folder, memoryMiB: 1024 }),
+      ...emulatorArgs({ root: hostRoot(), folder: this.#folder, memoryMiB: 1024 }),
       ...["-drive", `id=root,file=${this.#folder}/disk.img,format=raw,if=none,cache=unsafe`],
       ...["-device", "nvme,drive=root,serial=root"],
       ...["-netdev", "tap,id=lab,ifname=host,script=no,downscript=no"],
