@@ -21,6 +21,7 @@ import type { Command } from "./state/commands.ts";
 import { snapshotsExpired } from "./state/schedules/expiry.ts";
 import { abandonedSnapshots } from "./state/snapshots/snapshot-commands.ts";
 import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshots/snapshot-schema.ts";
+import { destructionsForQuotas } from "./state/volumes/deletion-commands.ts";
 
 /** Takes a snapshot, from `beginSnapshot` to `endSnapshot`. */
 export type TakeSnapshot = (request: SnapshotRequest) => Promise<SnapshotTaken>;
@@ -103,6 +104,7 @@ export class SnapshotKeeper {
     if (nowMs - (this.#quotaTrimMs ??= nowMs) >= quotaTrimEveryMs) {
       this.#quotaTrimMs = nowMs;
       for (const command of journalsShortenedForQuotas(state, timeMs())) decide(command);
+      for (const command of destructionsForQuotas(state)) decide(command);
     }
     if (nowMs - this.#tidiedMs < tidyEveryMs) return;
     this.#tidiedMs = nowMs;

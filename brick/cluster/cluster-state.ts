@@ -441,8 +441,8 @@ export interface DeletedVolume extends VolumeRecord {
   readonly expiresMs: number;
   /** The volume's attachment when it was deleted, or null if it had none. */
   readonly attachment: AttachmentRecord | null;
-  /** Set if its snapshots stay when it is destroyed. */
   readonly keepSnapshots?: true;
+  readonly unattended?: true;
 }
 
 /** A key that was made for a volume that does not exist yet. */

@@ -219,7 +219,8 @@ test("a selector's snapshots outlive their volume, for their retention only if t
   scene.ok(schedule({}, { hourly: 3 }));
   scene.pass(3);
   const keeping = { type: "deleteVolume", keepMs: 0, keepSnapshots: true } as const;
-  scene.ok({ ...keeping, uuid: red, sessions: [], expireScheduled: true });
+  scene.ok({ ...keeping, uuid: red, sessions: [], unattended: true, keepMs: hour });
+  scene.ok({ type: "destroyVolume", uuid: red, why: "asked" });
   scene.ok({ ...keeping, uuid: green, sessions: [] });
   scene.state = { ...scene.state, wallTimeMs: scene.state.wallTimeMs + 1000 * hour };
   scene.pass(1);

@@ -167,7 +167,7 @@ function deletionEvents(before: ClusterState, after: ClusterState, command: Comm
     if (after.deleted[volume.uuid] !== undefined) continue;
     const why = command.type === "deleteVolume" ? "limit" : command.why;
     const text = `deleted volume ${volume.name} is destroyed${destroyedBecause[why]}${keptText(after, volume.uuid)}`;
-    const severity = why === "space" || why === "limit" ? "warning" : "info";
+    const severity = why === "asked" || why === "expired" ? "info" : "warning";
     events.push(onVolume(volume, "volume_destroyed", text, severity));
   }
   return events;
@@ -181,6 +181,7 @@ function keptText(state: ClusterState, uuid: string): string {
 const destroyedBecause = {
   asked: "",
   expired: ": its retention has expired",
+  quota: " early, because its project has nearly used up its quota",
   space: " early, because the bricks are nearly full",
   limit: ` early, because more than ${deletedMax} volumes were deleted`,
 } as const;

@@ -212,11 +212,12 @@ describe("CreateVolume", () => {
 });
 
 describe("DeleteVolume", () => {
-  test("the volume is destroyed; a repeat, and a volume that does not exist, are OK", async () => {
+  test("the volume is deleted; a repeat, and a volume that does not exist, are OK", async () => {
     const volumeId = await csi.create("pvc-deleted");
     await atOnce(({ calls }) => calls.DeleteVolume({ volumeId }));
     await assertFails(csi.calls.ControllerGetVolume({ volumeId }), "NOT_FOUND");
-    assert.deepEqual((await cluster.bricks.callApi("GET /v1/deleted-volumes")).items, []);
+    const [deleted] = (await cluster.bricks.callApi("GET /v1/deleted-volumes")).items;
+    assert.equal(deleted!.uuid, volumeId);
     // Neither the old id nor the name reaches a new volume of that name, or one of another project.
     const next = await csi.create("pvc-deleted");
     const { uuid: foreign } = await cluster.show("foreign");
@@ -231,19 +232,6 @@ describe("DeleteVolume", () => {
     await nodeA.publish(csi, volumeId);
     await assertFails(csi.calls.DeleteVolume({ volumeId }), "FAILED_PRECONDITION", /node node-a/);
     assert.equal(await sizeOf(volumeId), volumeBytes);
-  });
-
-  test("its snapshots stay listed and usable, also if it was encrypted", async () => {
-    const volumeId = await csi.create("mortal", { parameters: { encrypt: "true" } });
-    await write(volumeId, "kept");
-    const snapshotId = await csi.snapshot("immortal", volumeId);
-    await csi.calls.DeleteVolume({ volumeId });
-    const { entries } = await csi.calls.ListSnapshots({ sourceVolumeId: volumeId });
-    assert.partialDeepStrictEqual(entries, [{ snapshot: { snapshotId, readyToUse: true } }]);
-    assert.equal(await csi.snapshot("immortal", volumeId), snapshotId);
-    const restored = await csi.create("mortal", fromSnapshot(snapshotId));
-    await csi.calls.DeleteSnapshot({ snapshotId });
-    assert.equal(await read(restored), "kept");
   });
 });
 

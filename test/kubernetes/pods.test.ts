@@ -177,6 +177,12 @@ step("everything is deleted, and the space comes back", async (t) => {
   await cluster.kubectl("delete", "statefulset/database");
   // The volumes go first, so the snapshot has to outlive them.
   await deleteClaims(cluster);
+  const deleted = await cluster.endisk<{ items: { uuid: string }[] }>(
+    "volume",
+    "list",
+    "--deleted",
+  );
+  for (const { uuid } of deleted.items) await cluster.endisk("volume", "destroy", uuid);
   assert.equal(await snapshotCount(), 1);
   await cluster.kubectl("delete", "volumesnapshot/noon");
   const freedMiB = await until("the space to come back", waitMsMax, async () => {

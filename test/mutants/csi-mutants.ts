@@ -30,18 +30,36 @@ export const csiMutants: readonly Mutant[] = [
       scenario: "a volume that somebody else made under that name is never handed out",
     },
     {
-      name: "csi: a volume's snapshots are destroyed with it",
-      file: volumes,
-      text: "keepSnapshots: true",
-      instead: "keepSnapshots: false",
-      scenario: "its snapshots stay listed and usable, also if it was encrypted",
-    },
-    {
       name: "csi: an undeleted volume admits the node that was unpublished meanwhile",
       file: "control/state/volumes/deletion-commands.ts",
       text: "([, { secret }]) => secret === undefined",
       instead: "() => true",
       scenario: "a publication does not return with a volume that an admin has undeleted",
+    },
+  ]),
+  ...inFile("test/csi/claims.test.ts", [
+    {
+      name: "csi: a reinstalled node's older key keeps its grant",
+      file: publishing,
+      text: "fence(cluster, volume, olderKeys)",
+      instead: "fence(cluster, volume, [])",
+      scenario: "a reinstalled node gets its volume, and its older key is fenced",
+    },
+    {
+      name: "csi: a volume's snapshots are destroyed with it",
+      file: volumes,
+      text: "keepSnapshots: true, unattended: true",
+      instead: "keepSnapshots: false",
+      scenario: "a deleted volume's snapshots stay listed and usable, also if it was encrypted",
+    },
+  ]),
+  ...inFile("control/state/volumes/deletion-commands.test.ts", [
+    {
+      name: "csi: a volume that a person has deleted is destroyed for a quota",
+      file: "control/state/volumes/deletion-commands.ts",
+      text: "return unattended && reachedPercent",
+      instead: "return reachedPercent",
+      scenario: "only unattended deletions yield to a quota, oldest first, and while it is short",
     },
   ]),
   ...inFile("test/csi/interrupted.long.test.ts", [

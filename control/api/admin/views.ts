@@ -160,8 +160,8 @@ export function deletedVolumeViews(reports: Omit<Reports, "activity">): DeletedV
   const viewOf = (record: DeletedRecord) => {
     const { name, project, uuid, sizeBytes, copies, branch, deletedMs, expiresMs } = record;
     const times = { deletedAt: wallOf(deletedMs), restorableUntil: wallOf(expiresMs) };
-    const [usedBytes, { keepSnapshots }] = [mapped.get(branch) ?? 0, record];
-    return { name, project, uuid, sizeBytes, usedBytes, copies, ...times, keepSnapshots };
+    const [usedBytes, { labels, keepSnapshots }] = [mapped.get(branch) ?? 0, record];
+    return { name, project, uuid, labels, sizeBytes, usedBytes, copies, ...times, keepSnapshots };
   };
   return Object.values(deleted)
     .sort((a, b) => b.deletedMs - a.deletedMs)

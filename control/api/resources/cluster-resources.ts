@@ -297,6 +297,7 @@ export const deletedVolume = z
     name: z.string(),
     project: projectField,
     uuid: z.string(),
+    labels,
     sizeBytes: bytes,
     usedBytes: bytes,
     copies: count,

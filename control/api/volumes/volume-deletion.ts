@@ -22,12 +22,9 @@ const keyGoneMsMax = 10_000;
  */
 export async function deleteVolume(
   admin: Admin,
-  request: { name: string } & Record<
-    "force" | "now" | "keepSnapshots" | "expireScheduled",
-    boolean
-  >,
+  request: { name: string } & Record<"force" | "now" | "keepSnapshots" | "unattended", boolean>,
 ): Promise<string> {
-  const { name, force, now, keepSnapshots, expireScheduled } = request;
+  const { name, force, now, keepSnapshots, unattended } = request;
   const state = await admin.fresh();
   const deleted = deletedCalled(state, name);
   if (volumeCalled(state, name) === undefined && deleted.length > 0) {
@@ -48,7 +45,7 @@ export async function deleteVolume(
     keepMs,
     sessions,
     keepSnapshots,
-    expireScheduled,
+    unattended,
   });
   await untilKeysAreGone(admin, [volume]);
   return uuid;

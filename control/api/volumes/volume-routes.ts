@@ -241,9 +241,9 @@ export const volumeRoutes = {
       force: forceField,
       now: about(z.boolean().default(false), "destroy the data at once"),
       keepSnapshots,
-      expireScheduled: about(
+      unattended: about(
         z.boolean().default(false),
-        "with now and keepSnapshots: those of schedules with a selector expire by age",
+        "with keepSnapshots: it is destroyed early if its project's quota runs short, and then the snapshots of schedules with a selector expire by age",
       ),
     }),
     reply: z.object({

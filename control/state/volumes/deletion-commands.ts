@@ -11,6 +11,8 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { areBricksFull } from "../../../brick/cluster/placement/full-bricks.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
+import { inheritedLabels, labelled } from "../../../brick/cluster/records/labels.ts";
+import { quotaPercents, reachedPercent } from "../../../brick/cluster/records/projects.ts";
 import { destroyedForSpace, isSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { withoutBusiest } from "../../../brick/rpc/eviction.ts";
@@ -54,8 +56,8 @@ export const orphansMax = 1024;
 const keepDeletedMsMax = 365 * 24 * 3_600_000;
 /** The most iSCSI sessions that are remembered for one deleted volume. */
 export const orphansPerVolumeMax = 256;
-/** Why a deleted volume is destroyed: on request, after its retention time, or for free space. */
-const destroyReasons = ["asked", "expired", "space"] as const;
+/** Why a deleted volume is destroyed: on request, after its retention time, or for space. */
+const destroyReasons = ["asked", "expired", "space", "quota"] as const;
 const sessions = z.array(z.string().max(255)).max(orphansPerVolumeMax);
 /** Whether the snapshots stay when the volume is destroyed. */
 const keepSnapshots = z.boolean().optional();
@@ -69,8 +71,8 @@ export const deletionCommands = {
     /** The initiator ports that use the volume, and will try to reconnect. */
     sessions,
     keepSnapshots,
-    /** Lets selector schedules expire their kept snapshots by age. */
-    expireScheduled: z.boolean().optional(),
+    /** Nobody will clean up: the volume yields to its quota, and scheduled snapshots expire. */
+    unattended: z.boolean().optional(),
   }),
   /** Renames the volume and its iSCSI target. `sessions` lists the initiator ports that use it. */
   renameVolume: plainCommand(renameVolume, { uuid: id128, name: volumeName, sessions }),
@@ -86,17 +88,13 @@ export const deletionCommands = {
 type CommandOf<Type> = CommandIn<typeof deletionCommands, Type>;
 
 function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): Applied {
-  const { uuid, keepMs, keepSnapshots = false } = command;
+  const { uuid, keepMs, keepSnapshots = false, unattended } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
     return refuse(state, "unknown", `cannot delete volume ${uuid}: it does not exist`);
   }
-  if (command.expireScheduled && (keepMs > 0 || !keepSnapshots)) {
-    return refuse(
-      state,
-      "bad_value",
-      "expireScheduled means nothing without now and keepSnapshots",
-    );
+  if (unattended && !keepSnapshots) {
+    return refuse(state, "bad_value", "unattended means nothing without keepSnapshots");
   }
   const kept =
     mirrorObstacle(state, uuid) ??
@@ -108,7 +106,7 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
   const { [uuid]: attachment = null, ...attachments } = state.attachments;
   const uncut = withoutPendingSnapshots({ ...state, volumes, attachments }, uuid);
   const after = withOrphans(uncut, volume, command.sessions);
-  if (keepMs === 0) return done(withoutData(after, volume, keepSnapshots, command.expireScheduled));
+  if (keepMs === 0) return done(withoutData(after, volume, keepSnapshots, unattended));
   const deletedMs = state.clusterTimeMs;
   const record: DeletedVolume = {
     ...volume,
@@ -116,6 +114,7 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
     expiresMs: deletedMs + keepMs,
     attachment,
     ...(keepSnapshots && { keepSnapshots }),
+    ...(unattended && { unattended }),
   };
   const deleted = { ...state.deleted, [uuid]: record };
   return done(withoutSurplus({ ...after, deleted }));
@@ -174,10 +173,12 @@ function restoreVolume(state: ClusterState, { uuid, name }: CommandOf<"restoreVo
   if (taken !== null) {
     return refuse(state, "taken", `cannot restore volume ${record.name} as ${name}: ${taken}`);
   }
-  const [volume, { attachment }] = [withoutDeletion(record), record];
+  const [{ labels, ...volume }, { attachment }] = [withoutDeletion(record), record];
+  // The request that made the volume has ended with its deletion.
+  const lasting = labelled(record.unattended ? inheritedLabels(labels) : labels);
   const restored = withVolume(
     { ...state, deleted },
-    { ...volume, name, ...accessOf(state, record) },
+    { ...volume, name, ...lasting, ...accessOf(state, record) },
   );
   const after = restoredUnit(restored, uuid);
   if (attachment === null || !isHeld(state, attachment)) return done(after);
@@ -204,6 +205,9 @@ function destroyVolume(state: ClusterState, command: CommandOf<"destroyVolume">)
   }
   if (why === "space" && !isShortOfSpace(state)) {
     return refuse(state, "not_now", `volume ${record.name} is kept: there is enough free space`);
+  }
+  if (why === "quota" && !yieldsToQuota(state, record)) {
+    return refuse(state, "not_now", `volume ${record.name} is kept: there is enough free quota`);
   }
   const obstacle = keepSnapshots ? keepObstacle(state, record) : null;
   if (obstacle !== null) {
@@ -236,7 +240,12 @@ function accessOf(state: ClusterState, { access }: VolumeRecord): Pick<VolumeRec
 function destroyed(state: ClusterState, uuid: string, isKeeping = false): ClusterState {
   const { [uuid]: record, ...deleted } = state.deleted;
   const keepSnapshots = record!.keepSnapshots ?? isKeeping;
-  return withoutData({ ...state, deleted }, withoutDeletion(record!), keepSnapshots);
+  return withoutData(
+    { ...state, deleted },
+    withoutDeletion(record!),
+    keepSnapshots,
+    record!.unattended,
+  );
 }
 
 /** The record without the fields that only a deleted volume has. */
@@ -246,6 +255,7 @@ export function withoutDeletion(record: VolumeRecord & Partial<DeletedVolume>): 
     expiresMs: _end,
     attachment: _held,
     keepSnapshots: _keep,
+    unattended: _unattended,
     ...rest
   } = record;
   return rest;
@@ -256,13 +266,13 @@ function withoutData(
   state: ClusterState,
   volume: VolumeRecord,
   keepSnapshots: boolean,
-  expireScheduled = false,
+  unattended = false,
 ) {
   const { uuid } = volume;
   assert(state.attachments[uuid] === undefined, "no brick serves a volume that is destroyed");
   assert(mirrorObstacle(state, uuid) === null, "no mirror has a volume that is destroyed");
   const kept = keepSnapshots ? lastingSnapshots(state, uuid) : [];
-  const after = withoutUnit(withoutHistoryOf(state, uuid, kept, expireScheduled), uuid);
+  const after = withoutUnit(withoutHistoryOf(state, uuid, kept, unattended), uuid);
   if (kept.length === 0) return after;
   const { pin: _pin, ...rest } = volume;
   const branch = state.branchNext;
@@ -327,6 +337,18 @@ export function destructionsDue(
   if (made.some((freed) => isSpaceComing(freed, nowMs, doHostsWait))) return [];
   const count = doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;
   return oldest.slice(0, count).map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "space" }));
+}
+
+/** One step for each project that has nearly used up its quota: the oldest quarter goes. */
+export function destructionsForQuotas(state: ClusterState): CommandOf<"destroyVolume">[] {
+  const yielding = oldestFirst(state).filter((volume) => yieldsToQuota(state, volume));
+  return [...Map.groupBy(yielding, ({ project }) => project).values()]
+    .flatMap((oldest) => oldest.slice(0, Math.ceil(oldest.length / 4)))
+    .map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "quota" }));
+}
+
+function yieldsToQuota({ projects }: ClusterState, { unattended, project = "" }: DeletedVolume) {
+  return unattended && reachedPercent(own(projects, project)) >= quotaPercents.journals;
 }
 
 function withOrphans(

@@ -67,7 +67,7 @@ test("schedules of all volumes go on after each jump of the date, and expire not
     name: "gone",
     now: true,
     keepSnapshots: true,
-    expireScheduled: true,
+    unattended: true,
   });
   for (const [at, years] of sized({ gate: [30], release: [30, -60, 30.1] }).entries()) {
     cluster.stepWallClocks(Math.round(years * yearMs));

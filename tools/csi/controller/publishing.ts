@@ -69,6 +69,7 @@ async function allow(
 ): Promise<Grant> {
   // A file system that is mounted elsewhere must not change, nor be read while it changes.
   const rival = volume.allowed.find((other) => {
+    if (isOfNode(other, node)) return false;
     const isMountedThere = (publishedBy(other)?.format ?? "block") !== "block";
     const clashes = (format !== "block" && !other.readOnly) || (isMountedThere && !isReadOnly);
     return !isMultiNode || other.exclusive || clashes;
@@ -80,6 +81,8 @@ async function allow(
   const privateKey = newPrivateKey();
   const secret = chapSecretOf(privateKey, node.publicKey, volume.uuid);
   if (secret === null) throw unknownNode(nodeIdOf(node));
+  const olderKeys = volume.allowed.filter((other) => isOfNode(other, node)).map(({ host }) => host);
+  const ifAccessVersion = await fence(cluster, volume, olderKeys);
   const reply = await cluster.api("POST /v1/volumes/{name}/allow", {
     name: volume.uuid,
     to: hostNameOf(node),
@@ -87,7 +90,7 @@ async function allow(
     readOnly: isReadOnly,
     secret,
     note: [publicKeyOf(privateKey), node.publicKey, format].join(" "),
-    ifAccessVersion: volume.accessVersion,
+    ifAccessVersion,
   });
   const grant = grantOf(unwrapChange(reply), node);
   if (grant !== undefined) return grant;
@@ -102,23 +105,31 @@ export async function unpublishVolume(
   const volume = await findVolume(cluster, required("volume_id", volumeId));
   if (volume === null) return {};
   const node = nodeIn(nodeId);
-  const isMeant = (grant: Grant) => {
-    const holder = publishedBy(grant)?.node;
-    if (node === null) return nodeId === "" && holder !== undefined;
-    // Kubernetes names a node by its present id, which has another key after a reinstallation.
-    return grant.host === hostNameOf(node) || (holder?.name === node.name && hasWholeName(node));
-  };
+  const isMeant = (grant: Grant) =>
+    node === null ? nodeId === "" && publishedBy(grant) !== null : isOfNode(grant, node);
   const hosts = volume.allowed.filter(isMeant).map(({ host }) => host);
   // Even without a grant there is work: an earlier deny may not have finished its fence, and an
   // earlier allow may still be on its way.
   if (hosts.length === 0) hosts.push(hostNameOf(node ?? { name: "none", publicKey: "" }));
+  await fence(cluster, volume, hosts);
+  return {};
+}
+
+/** Kubernetes names a node by its present id, which has another key after a reinstallation. */
+function isOfNode(grant: Grant, node: NodeIdentity): boolean {
+  const holder = publishedBy(grant)?.node;
+  return grant.host === hostNameOf(node) || (holder?.name === node.name && hasWholeName(node));
+}
+
+/** Returns the volume's access version afterwards. */
+async function fence(cluster: Cluster, volume: Volume, hosts: readonly string[]): Promise<number> {
   let ifAccessVersion = volume.accessVersion;
   for (const to of hosts) {
-    const fields = { name: volumeId, to, ifAccessVersion, force: true };
+    const fields = { name: volume.uuid, to, ifAccessVersion, force: true };
     const reply = await cluster.api("POST /v1/volumes/{name}/deny", fields);
     ifAccessVersion = unwrapChange(reply).accessVersion;
   }
-  return {};
+  return ifAccessVersion;
 }
 
 /** After a conflict the caller tries again, and that call sees who has the volume now. */

@@ -149,7 +149,7 @@ export function csiVolumeOf({ uuid, sizeBytes, labels }: Volume) {
   };
 }
 
-/** Destroys the volume at once. Its snapshots stay. */
+/** The volume can be undeleted for a day, unless space runs short. Its snapshots stay. */
 export async function deleteVolume(
   cluster: Cluster,
   { volumeId }: ControllerRequest<"DeleteVolume">,
@@ -162,7 +162,7 @@ export async function deleteVolume(
     const message = `cannot delete volume ${volume.name}: ${holderText(volume, holder)}`;
     throw new CsiError("FAILED_PRECONDITION", message);
   }
-  const fields = { name: volumeId, now: true, keepSnapshots: true, expireScheduled: true };
+  const fields = { name: volumeId, keepSnapshots: true, unattended: true };
   unwrapFound(await cluster.api("POST /v1/volumes/{name}/delete", fields));
   return {};
 }

@@ -58,7 +58,7 @@ const ownerColumns: Record<string, (item: Described) => string | undefined> = {
 };
 
 /** A table with a row for each item, and those of `ownerColumns` that any item fills. */
-function ownedTable(heads: string[], rows: string[][], items: readonly Described[]): string {
+export function ownedTable(heads: string[], rows: string[][], items: readonly Described[]): string {
   const used = Object.entries(ownerColumns).filter(([, cellOf]) => items.some(cellOf));
   const cellsAt = (at: number) => used.map(([, cellOf]) => printable(cellOf(items[at]!) ?? ""));
   const wider = rows.map((row, at) => [...row, ...cellsAt(at)]);

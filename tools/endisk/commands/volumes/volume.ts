@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { exactSizeText, sizeText } from "../../../../brick/metrics/size-text.ts";
+import { attachedHostPrefix } from "../../../../control/api/attach-protocol.ts";
 import type { ReplyOf } from "../../../../control/api/client/api-call.ts";
 import type { DeletedVolume, Volume } from "../../../../control/api/resources/cluster-resources.ts";
 import { conditionTexts } from "../../../../control/api/resources/volume-condition.ts";
@@ -19,6 +20,7 @@ import {
 import { sayNote } from "../../command-line/output-io.ts";
 import { table } from "../../command-line/table.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
+import { ownedTable } from "../backups/backup-text.ts";
 import { addAttachToken } from "../hosts/attach.ts";
 import { grantWords } from "../hosts/host.ts";
 import { addMove } from "../project.ts";
@@ -296,7 +298,8 @@ function deletedText(volumes: readonly DeletedVolume[]): string {
     timeText(volume.restorableUntil),
     volume.uuid,
   ]);
-  return table(["volume", "size", "used", "deleted", "can be restored until", "uuid"], rows);
+  const heads = ["volume", "size", "used", "deleted", "can be restored until", "uuid"];
+  return ownedTable(heads, rows, volumes);
 }
 
 type AccessOptions = AdminOptions & { auth: boolean; loopback?: boolean; force?: boolean };
@@ -360,7 +363,12 @@ function addAccess(volume: Command): void {
     .option("--force", "even while the host is logged in, or a brick cannot tell")
     .action(async (given: string, host: string | undefined, options: AccessOptions) => {
       const fields = accessFields(given, host, options);
-      await askAndPrint(options, "POST /v1/volumes/{name}/deny", fields, accessText);
+      const denied = await ask(options, "POST /v1/volumes/{name}/deny", fields);
+      print(options, denied, () => accessText(denied));
+      if (denied.claim === undefined || !fields.to.startsWith(attachedHostPrefix)) return;
+      sayNote(
+        `if Kubernetes has attached claim ${denied.claim} to that node, the grant returns in about a minute, unless you delete the node or taint it with node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`,
+      );
     });
 }
 
