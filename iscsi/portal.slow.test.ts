@@ -162,7 +162,8 @@ test("garbage bytes close only the connection that sent them", async (context) =
 });
 
 test("4096 stalled logins do not block a valid login", async (context) => {
-  const connectionLimits = { ...connectionLimitsDefault, transientMax: 128 };
+  const connectionLimits = { ...connectionLimitsDefault, sessionsMax: 96, transientMax: 32 };
+  const places = connectionLimits.sessionsMax + connectionLimits.transientMax;
   const portal = await openPortal(context, { connectionLimits });
   const idlers: Client[] = [];
   context.after(() => {
@@ -185,11 +186,9 @@ test("4096 stalled logins do not block a valid login", async (context) => {
       }
     }
   }
-  await Promise.all(
-    idlers.slice(0, 4096 - connectionLimits.transientMax).map(({ closed }) => closed),
-  );
+  await Promise.all(idlers.slice(0, 4096 - places).map(({ closed }) => closed));
   const open = idlers.filter(({ socket }) => !socket.destroyed);
-  assert(open.length <= connectionLimits.transientMax, `${open.length} are open`);
+  assert(open.length <= places, `${open.length} are open`);
 });
 
 test("a PDU that announces 16 MiB of data is refused as soon as its header arrives", async (context) => {

@@ -12,7 +12,7 @@ import {
   receiveBytes,
   receiveChunk,
 } from "./connection.ts";
-import { connectionToEvict, isStranger } from "./session/admission.ts";
+import { connectionToEvict, isSmallLogin, isStranger } from "./session/admission.ts";
 import { admitTasks, noteUnsent } from "./session/scsi-task.ts";
 import type { Connection, PortalGroup } from "./session/session-state.ts";
 import { strangerReadBytes, unsentBytesMax } from "./wire/limits.ts";
@@ -43,9 +43,7 @@ export function listenTarget(portalGroup: PortalGroup, listen: string): Promise<
   const sockets = new Set<net.Socket>();
   const turns = new Turns();
   const server = createTcpServer((socket) => {
-    const limits = portalGroup.connectionLimits;
-    const evicted = connectionToEvict(connections, limits);
-    if (evicted !== undefined) closeNow(evicted, `more than ${limits.transientMax} logins at once`);
+    evictSurplus(portalGroup, connections, 1);
     const driven = driveSocket(portalGroup, socket, connections, turns);
     sockets.add(driven);
     driven.once("close", () => sockets.delete(driven));
@@ -67,6 +65,14 @@ export function listenTarget(portalGroup: PortalGroup, listen: string): Promise<
       });
     });
   });
+}
+
+function evictSurplus(group: PortalGroup, connections: Set<Connection>, added: number): void {
+  for (;;) {
+    const evicted = connectionToEvict(connections, group.connectionLimits, added);
+    if (evicted === undefined) return;
+    closeNow(evicted, "too many logins at once");
+  }
 }
 
 function closeServer(server: net.Server, sockets: ReadonlySet<net.Socket>): Promise<void> {
@@ -113,6 +119,8 @@ function driveSocket(
         const bytes = Buffer.from(strangerBuffer.subarray(0, count));
         isPaced = isStranger(connection);
         if (isPaced) {
+          // It may have outgrown the place in which it was accepted.
+          if (!isSmallLogin(connection)) evictSurplus(portalGroup, connections, 0);
           receiveInTurns(connection, socket, turns, bytes);
           return false;
         }

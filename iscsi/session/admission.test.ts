@@ -13,13 +13,18 @@ const limits: ConnectionLimits = {
 };
 
 /** A stub connection with only the fields that admission reads. */
-function connection(address: string, kind: "login" | "discovery" | "session"): Connection {
+function connection(
+  address: string,
+  kind: "login" | "discovery" | "session",
+  textBytes = 8192,
+): Connection {
   const initiatorName = `iqn.2026-11.test:${address}`;
   const identity = { initiatorName, discovery: kind === "discovery" };
   const made = {
     address,
     groups: [address],
     closing: null,
+    login: kind === "login" ? { textBytes } : null,
     session: null,
   } as unknown as Connection;
   if (kind !== "login") made.session = { identity, connection: made } as unknown as Session;
@@ -59,6 +64,7 @@ test("above the limit, the oldest login of the address with the most logins is e
   const first = [...open].find(({ address }) => address === "192.0.2.2")!;
   assert.equal(connectionToEvict(open, limits), first);
   first.closing = "now";
+  open.add(connection("192.0.2.2", "login"));
   const next = [...open].find(
     (candidate) => candidate.address === "192.0.2.2" && candidate !== first,
   );
@@ -67,6 +73,19 @@ test("above the limit, the oldest login of the address with the most logins is e
     next,
     "a connection that is closing cannot be evicted again",
   );
+});
+
+test("small logins use the free places of sessions, until they grow", () => {
+  const open = many(5, () => connection("192.0.2.1", "session"));
+  while (connectionToEvict(open, limits) === undefined)
+    open.add(connection("192.0.2.1", "login", 500));
+  assert.equal(open.size, limits.sessionsMax + limits.transientMax);
+  const growing = [...open].slice(-limits.transientMax - 1);
+  for (const { login } of growing) {
+    assert.equal(connectionToEvict(open, limits, 0), undefined);
+    login!.textBytes = 5000;
+  }
+  assert.equal(connectionToEvict(open, limits, 0), growing[0]);
 });
 
 test("connections that linger after a refusal are evicted before another address's login", () => {

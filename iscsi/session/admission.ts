@@ -1,20 +1,34 @@
 import { oldestOfBusiest } from "../../brick/rpc/eviction.ts";
+import { KiB } from "../../brick/sizes.ts";
 import type { ConnectionLimits } from "./connection-limits.ts";
 import type { Connection, Session } from "./session-state.ts";
 
-/** The connection to close for a new one, or undefined if the portal has space for both. */
+/** With no more text than this, a login takes less memory than an idle session. */
+const smallLoginTextBytesMax = 4 * KiB;
+
+/**
+ * The connection to close, or undefined if the portal has space for all and `added` new ones. A
+ * host may log in to all its volumes at once, so small logins use the free places of sessions.
+ */
 export function connectionToEvict(
   connections: ReadonlySet<Connection>,
   limits: ConnectionLimits,
+  added = 1,
 ): Connection | undefined {
-  const transient = [...connections].filter(
-    (connection) => isStranger(connection) || connection.closing !== null,
-  );
-  if (transient.length < limits.transientMax) return undefined;
-  // A genuine login takes milliseconds, so it is rarely the oldest of its address. A connection
-  // that lingers before it closes can be evicted, too: its initiator decides how long it lingers.
-  const open = transient.filter(({ closing }) => closing !== "now");
-  return oldestOfBusiest(open);
+  if (connections.size + added <= limits.transientMax) return undefined;
+  const open = [...connections].filter(({ closing }) => closing !== "now");
+  // A connection that lingers before it closes counts too: its initiator decides how long.
+  const transient = open.filter((each) => isStranger(each) || each.closing !== null);
+  const large = transient.filter((each) => !isSmallLogin(each));
+  // A genuine login takes milliseconds, so it is rarely the oldest of its address.
+  if (large.length + added > limits.transientMax) return oldestOfBusiest(large);
+  const freePlaces = Math.max(0, limits.sessionsMax - (open.length - transient.length));
+  const fits = transient.length + added <= limits.transientMax + freePlaces;
+  return fits ? undefined : oldestOfBusiest(transient);
+}
+
+export function isSmallLogin({ login, closing }: Connection): boolean {
+  return login !== null && closing === null && login.textBytes <= smallLoginTextBytesMax;
 }
 
 /** Whether the connection is logging in or discovering targets, which anybody may do. */

@@ -16,7 +16,7 @@ export interface ConnectionLimits {
   readonly sessionsMax: number;
   /** The most normal (non-discovery) sessions of one host. */
   readonly sessionsPerHostMax: number;
-  /** The most connections that may be logging in, discovering targets or closing. */
+  /** The places that are kept for connections which log in, discover targets or close. */
   readonly transientMax: number;
   /** The resource that limits the number of sessions, for error messages. */
   readonly boundBy: string;

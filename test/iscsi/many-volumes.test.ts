@@ -16,12 +16,13 @@ async function open(context: TestContext, options: { count: number; sessions?: n
   const directory = memoryDirectory(volumes);
   const lines: string[] = [];
   const sessions = options.sessions ?? connectionLimitsDefault.sessionsMax;
+  const authority = new TestAuthority(directory);
   const portal = await startPortal({
     listen: "127.0.0.1:0",
     announce: "127.0.0.1:3260",
     tag: 1,
     directory,
-    authority: new TestAuthority(directory),
+    authority,
     connectionLimits: {
       ...connectionLimitsDefault,
       sessionsMax: sessions,
@@ -30,7 +31,12 @@ async function open(context: TestContext, options: { count: number; sessions?: n
     log: (line) => lines.push(line),
   });
   context.after(() => portal.close());
-  return { portal, lines, targets: volumes.map(({ info }) => `iqn.2026-11.endisk:${info.name}`) };
+  return {
+    portal,
+    authority,
+    lines,
+    targets: volumes.map(({ info }) => `iqn.2026-11.endisk:${info.name}`),
+  };
 }
 
 function connect(portal: Portal, target: string | null, isid = 1): Promise<Initiator> {
@@ -53,7 +59,14 @@ async function discover(portal: Portal): Promise<string[]> {
 }
 
 test("a host uses 600 volumes at one portal, and discovers them all", async (context) => {
-  const { portal, targets } = await open(context, { count: 600 });
+  const { portal, authority, targets } = await open(context, { count: 600 });
+  // The worst case: no login ends before the last one has begun.
+  const waiting: ((isCurrent: boolean) => void)[] = [];
+  const held = context.mock.method(authority, "catchUp", (done: (typeof waiting)[number]) => {
+    if (waiting.push(done) < targets.length) return;
+    held.mock.restore();
+    for (const resume of waiting) resume(true);
+  });
   const sessions = await Promise.all(targets.map((target) => connect(portal, target)));
   assert.equal(portal.sessions().length, targets.length);
   assert.deepEqual(await discover(portal), targets);
