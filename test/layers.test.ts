@@ -67,6 +67,7 @@ const layers = [
   "tools/linux/",
   "tools/endisk/runtime/",
   "tools/endisk/command-line/",
+  "tools/kubernetes/",
   "tools/csi/",
   "tools/endisk/",
   "tools/packaging/",

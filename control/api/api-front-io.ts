@@ -155,6 +155,9 @@ class Front {
   }
 }
 
+/** They tell that the process runs, that it serves, and that the cluster has recovered. */
+const probePaths = ["/alive", "/health", "/ready"];
+
 function serveHttp(
   options: ApiFrontOptions,
   request: IncomingMessage,
@@ -163,11 +166,13 @@ function serveHttp(
 ): void {
   const path = (request.url ?? "").split("?")[0];
   const isAnonymous = (request.headers.authorization ?? request.headers[proofHeader]) === undefined;
-  const isOpen = path === "/health" || path === "/ready" || (path === "/metrics" && isAnonymous);
+  const isOpen = probePaths.includes(path!) || (path === "/metrics" && isAnonymous);
   if (!isOpen) {
     options.http(request, reply, client);
   } else if (request.method !== "GET" && request.method !== "HEAD") {
     end(reply, 405, "only GET\n");
+  } else if (path === "/alive") {
+    end(reply, 200, "alive\n");
   } else if (path === "/health") {
     const health = options.health();
     const body = JSON.stringify({ status: health.ready ? "ok" : "not ready", ...health.facts });

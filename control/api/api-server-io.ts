@@ -54,7 +54,7 @@ interface ApiServerOptions extends Omit<ApiFrontOptions, "tls" | "http"> {
   http?: ApiFrontOptions["http"];
 }
 
-/** Everything on the API port: /join, /attach, the HTTP API, /metrics, /health and /ready. */
+/** Everything on the API port: /join, /attach, the HTTP API, /metrics and the probes. */
 export function startApiServer(options: ApiServerOptions): Promise<ApiFront> {
   const { secret, attaching, certificate = () => null, http = noHttp } = options;
   const joins = new Joins(options);

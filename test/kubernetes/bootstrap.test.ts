@@ -27,7 +27,7 @@ const running = new Map<number, Container>();
 async function install(): Promise<void> {
   // Without kubelets, the nodes count as unreachable.
   const values =
-    "bricks.folders={/srv/d},bricks.capacity=1GiB,bricks.tolerations[0].operator=Exists";
+    "bricks.folders={/srv/d},bricks.capacity=1GiB,bricks.tolerations[0].operator=Exists,guard.enabled=false";
   const chart = join(root, "tools/packaging/chart");
   await plane.helm(["install", "endisk", chart, "-nendisk", "--create-namespace", "--set", values]);
   mkdirSync(account, { recursive: true });
@@ -120,6 +120,7 @@ test("a brick may touch its two Secrets alone, and the controller none", async (
   for (const what of ["create secrets", "list secrets", "get secret/other", "create pods"]) {
     assert.equal(await may("brick", what), "no", what);
   }
+  assert.equal(await may("brick", "delete pods --namespace=default"), "no");
   assert.equal(await may("controller", "create persistentvolumes"), "yes");
   for (const what of ["get secret/endisk-cluster", "list secrets", "create pods"]) {
     assert.equal(await may("controller", what), "no", what);

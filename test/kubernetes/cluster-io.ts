@@ -18,6 +18,7 @@ export const chartFolder = join(root, "tools/packaging/chart");
 /** Enough for an emulated node on a busy machine. No test asserts a speed. */
 export const waitMsMax = 600_000;
 export const inRelease = "--namespace=endisk";
+export const ofBricks = "--selector=app.kubernetes.io/component=brick";
 
 const logLinesMax = 40;
 
@@ -34,8 +35,10 @@ export class Cluster {
   readonly storageNodes: Node[] = [];
   readonly workers: Node[] = [];
   readonly #lab: Lab;
+  readonly #factory: NodeFactory;
 
-  private constructor(lab: Lab, plane: ControlPlane) {
+  private constructor(lab: Lab, plane: ControlPlane, factory: NodeFactory) {
+    this.#factory = factory;
     this.#lab = lab;
     this.plane = plane;
   }
@@ -45,11 +48,9 @@ export class Cluster {
     const image = buildImage();
     const lab = await Lab.open();
     const [plane, testImages] = await Promise.all([ControlPlane.start(lab), buildTestImages(lab)]);
-    const cluster = new Cluster(lab, plane);
     const factory = await NodeFactory.open(lab, plane, [image, testImages]);
-    for (const number of [1, 2, 3]) {
-      cluster.storageNodes.push(await factory.addStorageNode(`storage-${number}`));
-    }
+    const cluster = new Cluster(lab, plane, factory);
+    for (const number of [1, 2, 3]) await cluster.addStorageNode(`storage-${number}`);
     for (let number = 1; number <= workerCount; number++) {
       cluster.workers.push(await factory.addWorker(`worker-${number}`));
     }
@@ -61,6 +62,17 @@ export class Cluster {
 
   get nodes(): Node[] {
     return [...this.storageNodes, ...this.workers];
+  }
+
+  /** Boots a newly installed node at a new address. It may get the disk of a destroyed one. */
+  async addStorageNode(name: string, diskOf?: Node): Promise<void> {
+    this.storageNodes.push(await this.#factory.addStorageNode(name, diskOf));
+  }
+
+  /** Ends a storage node's machine. Its Node stays in Kubernetes. */
+  async destroyStorageNode(node: Node, disk: "wiped" | "kept"): Promise<void> {
+    this.storageNodes.splice(this.storageNodes.indexOf(node), 1);
+    await this.#factory.destroyStorageNode(node, disk);
   }
 
   async close(): Promise<void> {
@@ -103,7 +115,8 @@ export class Cluster {
   /** The same for any release, in the namespace of its name. */
   helmRelease(verb: "install" | "upgrade", name: string, args: readonly string[]): Promise<string> {
     const release = [verb, name, chartFolder, `--namespace=${name}`, "--create-namespace"];
-    return this.plane.helm([...release, "--values=-", ...args], { input: JSON.stringify(values) });
+    const options = { input: JSON.stringify(values), timeoutMs: waitMsMax };
+    return this.plane.helm([...release, "--values=-", ...args], options);
   }
 
   /** Waits until all pods of a workload of the release, such as "daemonset/NAME", are ready. */
@@ -113,7 +126,10 @@ export class Cluster {
 
   /** Runs a command of `endisk` in a brick's pod, and returns what it prints with `--json`. */
   async endisk<Reply>(...args: string[]): Promise<Reply> {
-    const exec = ["exec", inRelease, "daemonset/endisk-brick", "--"];
+    // The pod of a destroyed node counts as ready for a minute.
+    const onNode = `--field-selector=spec.nodeName=${this.storageNodes[0]!.name}`;
+    const pod = await this.kubectl("get", "pods", inRelease, ofBricks, onNode, "--output=name");
+    const exec = ["exec", inRelease, pod, "--"];
     return JSON.parse(await this.kubectl(...exec, "endisk", ...args, "--json"));
   }
 
@@ -167,6 +183,10 @@ export class Cluster {
     await this.kubectl("create", "clusterrolebinding", name, ...binding);
     const containers = [{ name, image: standInImage(name) }];
     const spec = { serviceAccountName: name, nodeSelector: { role: "storage" }, containers };
-    await this.create({ apiVersion: "v1", kind: "Pod", metadata: { name, namespace }, spec });
+    const labels = { app: name };
+    await this.create({
+      ...{ apiVersion: "apps/v1", kind: "Deployment", metadata: { name, namespace } },
+      spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+    });
   }
 }

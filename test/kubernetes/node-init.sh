@@ -24,6 +24,8 @@ mount --make-rshared /
 
 ip link set lo up
 ip address add "10.0.0.$NUMBER/24" dev eth0
+# The storage network.
+ip address add "10.1.0.$NUMBER/24" dev eth0
 ip link set eth0 up
 ip route add default via 10.0.0.254
 mkdir -p /etc/cni/net.d

@@ -80,6 +80,7 @@ export function nodeRoot(): string {
 
 export class Node {
   readonly name: string;
+  readonly number: number;
   readonly address: string;
   readonly #shell: string;
   readonly #process: ChildProcess;
@@ -87,6 +88,7 @@ export class Node {
   /** Also writes the program `bin/NAME SCRIPT [INPUT_FILE]` into the lab's folder. */
   constructor(lab: Lab, name: string, number: number, process: ChildProcess) {
     this.name = name;
+    this.number = number;
     this.address = `10.0.0.${number}`;
     this.#shell = join(lab.folder, "bin", name);
     this.#process = process;
@@ -158,19 +160,23 @@ export class NodeFactory {
     return factory;
   }
 
-  /** Starts a container with an empty ext4 file system at /srv/disk1. */
-  async addStorageNode(name: string): Promise<Node> {
+  /** Starts a new container. Its /srv/disk1 is an empty ext4, or the disk of a destroyed node. */
+  async addStorageNode(name: string, diskOf?: Node): Promise<Node> {
     const number = ++this.#nodeCount;
+    const id = containerId(number);
+    const makeDisk = diskOf
+      ? `mv ../${containerId(diskOf.number)}/disk1.img .`
+      : "mkfs.ext4 -q -m 0 -E lazy_journal_init disk1.img 8G";
     await this.#prepare(`
-      ${overlayScript(name, nodeRoot())}
-      ip netns add ${name}
-      ip link add ${name} type veth peer name eth0 netns ${name}
-      ${this.#connectScript(name, number)}
-      cd ${name}
+      ${overlayScript(id, nodeRoot())}
+      ip netns add ${id}
+      ip link add ${id} type veth peer name eth0 netns ${id}
+      ${this.#connectScript(id, number)}
+      cd ${id}
       mkdir -p lib root/srv/disk1
       cp -al ../images lib/containerd
       find lib -maxdepth 3 -name '*.db' -exec sh -c 'cp $0 $0.own; mv $0.own $0' {} ';'
-      mkfs.ext4 -q -m 0 -E lazy_journal_init disk1.img 8G`);
+      ${makeDisk}`);
     const container = `
       mount --bind ../lib var/lib
       mount -o loop,noinit_itable ../disk1.img srv/disk1
@@ -189,13 +195,23 @@ export class NodeFactory {
       umount -l /mnt
       exec env -i NODE=${name} NUMBER=${number} /init`;
     const script = `
-      cgroup=/sys/fs/cgroup/$(basename ${this.#lab.folder})/${name}
+      cgroup=/sys/fs/cgroup/$(basename ${this.#lab.folder})/${id}
       mkdir $cgroup; echo 0 >$cgroup/cgroup.procs
-      cd ${this.#folder}/${name}/root
-      exec nsenter --net=/run/netns/${name} unshare --mount --pid --fork --uts --ipc --cgroup \
+      cd ${this.#folder}/${id}/root
+      exec nsenter --net=/run/netns/${id} unshare --mount --pid --fork --uts --ipc --cgroup \
         sh -ec '${container}' >../console 2>&1`;
     const process = spawn(...this.#lab.inside(script), { stdio: "ignore" });
     return new Node(this.#lab, name, number, process);
+  }
+
+  /** Kills all processes of a storage node at once, and takes it off the network. */
+  async destroyStorageNode({ number }: Node, disk: "wiped" | "kept"): Promise<void> {
+    const id = containerId(number);
+    await this.#prepare(`
+      ip link delete ${id}
+      echo 1 >/sys/fs/cgroup/$(basename ${this.#lab.folder})/${id}/cgroup.kill
+      while [ -n "$(losetup -j ${id}/disk1.img)" ]; do sleep 0.1; done
+      ${disk === "wiped" ? `rm ${id}/disk1.img` : ""}`);
   }
 
   /** Starts a virtual machine with open-iscsi and multipath-tools. */
@@ -237,6 +253,11 @@ export class NodeFactory {
   #prepare(script: string): Promise<void> {
     return this.#lab.prepare(`cd ${this.#folder}\n${script}`, scriptMsMax);
   }
+}
+
+/** A reinstalled node has the name of an earlier one, so its files go by its number. */
+function containerId(number: number): string {
+  return `container-${number}`;
 }
 
 /** Mounts the nodes' own files and `root` at NAME/root. */

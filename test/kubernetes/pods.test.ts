@@ -11,6 +11,7 @@ import {
   claim,
   deleteClaims,
   installChart,
+  mostNodesDown,
   startStory,
 } from "./story-io.ts";
 
@@ -92,20 +93,10 @@ step("the pod goes on when the brick that serves its volume is killed", async ()
 step("`helm upgrade` restarts the bricks one node at a time, and the pod goes on", async () => {
   await cluster.untilRolledOut("daemonset/endisk-brick");
   const before = await cluster.untilBricksAreUp();
-  const podsPath = "/api/v1/namespaces/endisk/pods";
-  const { items, metadata } = JSON.parse(await cluster.kubectl("get", "--raw", podsPath));
-  await cluster.helm("upgrade", "--set=bricks.memory=600MiB");
-  await cluster.untilRolledOut("daemonset/endisk-brick");
-  const query = `watch=true&timeoutSeconds=2&resourceVersion=${metadata.resourceVersion}`;
-  const changes = (await cluster.kubectl("get", "--raw", `${podsPath}?${query}`)).split("\n");
-  const isReady = new Map<string, boolean>();
-  let downMax = 0;
-  for (const pod of [...items, ...changes.map((line) => JSON.parse(line).object)]) {
-    if (!pod.metadata.name.startsWith("endisk-brick") || !pod.spec.nodeName) continue;
-    const ready = pod.status.conditions?.find(({ type }: KubeObject) => type === "Ready");
-    isReady.set(pod.spec.nodeName, ready?.status === "True" && !pod.metadata.deletionTimestamp);
-    downMax = Math.max(downMax, [...isReady.values()].filter((is) => !is).length);
-  }
+  const downMax = await mostNodesDown(cluster, async () => {
+    await cluster.helm("upgrade", "--set=bricks.memory=600MiB");
+    await cluster.untilRolledOut("daemonset/endisk-brick");
+  });
   assert.equal(downMax, 1);
   const boots = (await cluster.untilBricksAreUp()).map(({ boot }) => boot - 1);
   assert.deepEqual(

@@ -79,3 +79,43 @@ export async function assertDriverRanClean(cluster: Cluster): Promise<void> {
     assert.deepEqual(restarted, []);
   }
 }
+
+/** Runs `kubectl drain`, which ends when all its evictions have been allowed. */
+export function drain(cluster: Cluster, node: string, ...more: string[]): Promise<string> {
+  return cluster.kubectl("drain", node, "--ignore-daemonsets", "--delete-emptydir-data", ...more);
+}
+
+/** Waits until `kubectl describe node` gives this reason, and checks that a drain is refused. */
+export async function assertDrainWaits(cluster: Cluster, node: string, reason: RegExp) {
+  await cluster.kubectl("cordon", node);
+  await until(`an event of ${node} with ${reason}`, waitMsMax, async () =>
+    reason.test(await cluster.kubectl("describe", "node", node)),
+  );
+  await assert.rejects(drain(cluster, node, "--timeout=8s"), /endisk-guard.*disruption budget/);
+}
+
+/** Waits until each storage node has its guard, and the budget allows one eviction. */
+export function untilBudgetIsOpen(cluster: Cluster): Promise<unknown> {
+  return until("the budget to allow an eviction", waitMsMax, async () => {
+    const { status } = await cluster.get(inRelease, "pdb/endisk-guard");
+    return status.disruptionsAllowed === 1 && status.currentHealthy === cluster.storageNodes.length;
+  });
+}
+
+/** Runs `act`, and returns on how many nodes at once the bricks' pod was not ready meanwhile. */
+export async function mostNodesDown(cluster: Cluster, act: () => Promise<unknown>) {
+  const podsPath = "/api/v1/namespaces/endisk/pods";
+  const { items, metadata } = JSON.parse(await cluster.kubectl("get", "--raw", podsPath));
+  await act();
+  const query = `watch=true&timeoutSeconds=2&resourceVersion=${metadata.resourceVersion}`;
+  const changes = (await cluster.kubectl("get", "--raw", `${podsPath}?${query}`)).split("\n");
+  const isReady = new Map<string, boolean>();
+  let downMax = 0;
+  for (const pod of [...items, ...changes.map((line) => JSON.parse(line).object)]) {
+    if (!pod.metadata.name.startsWith("endisk-brick") || !pod.spec.nodeName) continue;
+    const ready = pod.status.conditions?.find(({ type }: KubeObject) => type === "Ready");
+    isReady.set(pod.spec.nodeName, ready?.status === "True" && !pod.metadata.deletionTimestamp);
+    downMax = Math.max(downMax, [...isReady.values()].filter((is) => !is).length);
+  }
+  return downMax;
+}

@@ -26,6 +26,55 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "a witness hands the leadership on, offers no portal, and replaces no lost brick",
     },
   ]),
+  ...inFile("test/sim/bricks/node-replacement.test.ts", [
+    {
+      name: "drain: can-stop is not asked",
+      file: "tools/endisk/kubernetes/node-plan.ts",
+      text: "stopObstacles(facts, numbersOf([...own, ...drained]))",
+      instead: "[] as string[]",
+      scenario: "all nodes are replaced without a loss, if each new one comes before the drain",
+    },
+  ]),
+  ...inFile("tools/endisk/kubernetes/node-plan.test.ts", [
+    {
+      name: "drain: a drained node counts as staying",
+      file: "tools/endisk/kubernetes/node-plan.ts",
+      text: "rules.unguarded.includes(nodeOf(brick))",
+      instead: "false",
+      scenario: "a drained node counts as stopped, although its bricks still run",
+    },
+    {
+      name: "drain: the last but one node may go",
+      file: "tools/endisk/kubernetes/node-plan.ts",
+      text: ".size < 2",
+      instead: ".size < 1",
+      scenario: "drains do not shrink a cluster to one node, even if that has all votes",
+    },
+    {
+      name: "drain: a brick counts as empty while its data still move",
+      file: "tools/endisk/kubernetes/node-plan.ts",
+      text: " && !moving && ",
+      instead: " && ",
+      scenario: "a volume with one copy holds a drain until the node's bricks are drained",
+    },
+    {
+      name: "deleted node: the only copy is given up",
+      file: "tools/endisk/kubernetes/node-plan.ts",
+      text: " || lacksCopiesOutside(facts, down)",
+      instead: "",
+      scenario:
+        "a deleted node's brick is not given up while it has the only copy, or nothing fits",
+    },
+  ]),
+  ...inFile("tools/csi/controller/pod-failover.test.ts", [
+    {
+      name: "pod failover: a volume without a fence is overlooked",
+      file: "tools/csi/controller/pod-failover.ts",
+      text: "claimsOf(pod).every(",
+      instead: "claimsOf(pod).some(",
+      scenario: "a pod moves only if it will be replaced, and all its shared volumes can be fenced",
+    },
+  ]),
   ...inFile("test/sim/rules/machines.test.ts", [
     {
       name: "machines: votes stay where they are",

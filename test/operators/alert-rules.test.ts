@@ -6,9 +6,9 @@ import { after, test } from "node:test";
 import { runProgram } from "../../tools/linux/run-program-io.ts";
 import { root } from "../testing/source-files.ts";
 
-/** Runs docs/alerts.yml in `promtool`, on made-up clusters of two bricks. */
+/** Runs alerts.yml in `promtool`, on made-up clusters of two bricks. */
 
-const rulesFile = join(root, "docs/alerts.yml");
+const rulesFile = join(root, "tools/packaging/chart/alerts.yml");
 const folder = mkdtempSync(join(tmpdir(), "endisk-rules-"));
 after(() => rmSync(folder, { recursive: true }));
 

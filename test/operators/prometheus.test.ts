@@ -65,7 +65,10 @@ before(async () => {
   writeFileSync(join(folder, "endisk.pem"), await cluster.endisk("certificate", "show", "--pem"));
   const { token } = await cluster.callApi("POST /v1/api-tokens", { name: "p", role: "viewer" });
   writeFileSync(join(folder, "endisk.token"), token);
-  writeFileSync(join(folder, "alerts.yml"), readFileSync(join(root, "docs/alerts.yml")));
+  writeFileSync(
+    join(folder, "alerts.yml"),
+    readFileSync(join(root, "tools/packaging/chart/alerts.yml")),
+  );
   // The configuration is that of the guide.
   const guide = readFileSync(join(root, "docs/guides/monitoring.md"), "utf8");
   const config = /```yaml\n(.*?)```/s.exec(guide)![1]!.replace("10.0.0.1:3280", cluster.api(1));

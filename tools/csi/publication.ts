@@ -74,6 +74,11 @@ export function hostNameOf({ name, publicKey }: NodeIdentity): string {
   return `${attachedHostPrefix}${name.slice(0, nameLengthMax)}:${keyHash}`;
 }
 
+/** Whether this iSCSI name may be that of the Kubernetes node, with any key. */
+export function isHostOfNode(host: string, nodeName: string): boolean {
+  return host.startsWith(`${attachedHostPrefix}${nodeName.slice(0, nameLengthMax)}:`);
+}
+
 /**
  * The CHAP secret of a publication, from one side's private key and the other side's public key.
  * Returns null for a public key of small order, which would give a secret that everybody knows.

@@ -97,6 +97,7 @@ const standIns: Record<string, Record<string, StandIn>> = {
     requireCapacity: nothing,
   },
   "csi/server-io.ts": { serve: stopped },
+  "csi/controller/pod-failover-io.ts": { movePodsOffDeadNodes: recorded(nothing) },
   "csi/identity.ts": { identityOffer: passedOn },
   "controller/credentials-io.ts": { clusterAt: passedOn },
   "controller/controller.ts": { controllerOffers: passedOn },
@@ -177,7 +178,12 @@ for (const argument of ["add", "move", "remove", "show"]
 
 /** The options of further modes, which are too many to be found by trying. */
 const modes: Record<string, string[]> = {
-  brick: ["--data", "--data --join --token-file", "--data --bootstrap --machine --listen"],
+  brick: [
+    "--data",
+    "--data --join --token-file",
+    "--data --bootstrap --machine --listen",
+    "--data --bootstrap --machine --listen --kubernetes",
+  ],
   "backup restore": ["--volume", "--to --recovery-file --from"],
   init: ["--data --listen --portal --api"],
   "csi node": ["--endpoint --node-name --state"],

@@ -32,7 +32,7 @@ const installedAt = {
   "debian/endisk.conf": "etc/endisk/endisk.conf",
   "debian/copyright": "usr/share/doc/endisk/copyright",
   "debian/lintian-overrides": "usr/share/lintian/overrides/endisk",
-  "../../docs/alerts.yml": "usr/share/endisk/alerts.yml",
+  "chart/alerts.yml": "usr/share/endisk/alerts.yml",
   "../../docs/grafana.json": "usr/share/endisk/grafana.json",
 };
 

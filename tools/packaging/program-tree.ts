@@ -39,7 +39,7 @@ export const cacheFolder = join(
 );
 
 const programFiles = [
-  "{brick,control,iscsi,tools/csi,tools/endisk,tools/linux}/**/*.*",
+  "{brick,control,iscsi,tools/csi,tools/endisk,tools/kubernetes,tools/linux}/**/*.*",
   "tools/exit-codes.ts",
   "tools/bin/*",
   "LICENSE",

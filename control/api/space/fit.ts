@@ -26,19 +26,18 @@ export async function checkFit(
   // The state is read first, so that it is the one in which the caller has found its records.
   const facts = { state: admin.node.control.state(), stats: await admin.stats() };
   const unmet = (await needsOf(facts)).find((need) => !fits(need));
-  if (unmet === undefined) return;
-  const { neededBytes, spaceBytes, where, advice } = unmet;
+  if (unmet !== undefined) throw new Refusal("no_space", `cannot ${action}: ${unmetText(unmet)}`);
+}
+
+export function unmetText({ neededBytes, spaceBytes, where, advice }: SpaceNeed): string {
   const [needed, space] = [neededBytes, Math.max(0, spaceBytes)].map((it) =>
     sizeText(Math.round(it)),
   );
   const ways = `${advice ? `${advice}, ` : ""}add a brick, or delete data first`;
-  throw new Refusal(
-    "no_space",
-    `cannot ${action}: that takes about ${needed}, and only ${space} fit ${where}; ${ways}`,
-  );
+  return `that takes about ${needed}, and only ${space} fit ${where}; ${ways}`;
 }
 
-function fits({ neededBytes, spaceBytes }: SpaceNeed): boolean {
+export function fits({ neededBytes, spaceBytes }: SpaceNeed): boolean {
   return neededBytes <= Math.max(0, spaceBytes);
 }
 

@@ -3,9 +3,11 @@ import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { AttachGrant } from "../../../control/api/attach-protocol.ts";
 import { showGrant } from "../../../control/api/client/attach-client-io.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
+import { address } from "../../../control/state/values.ts";
 import { choosePortals } from "../../linux/attach/choose-portals.ts";
 import { addressesOfThisMachine } from "../../linux/attach/host-machine-io.ts";
 import { sessionsOf } from "../../linux/attach/iscsi-sessions-io.ts";
+import { textAt } from "../../linux/optional-files-io.ts";
 import type { NodeDeps, VolumeRecord } from "./node-state-io.ts";
 
 /**
@@ -22,6 +24,7 @@ export type Access =
 
 /** The kernel notices within 10 s that a session is dead. */
 const sessionEndSecondsMax = 15;
+const listedApisMax = 8;
 
 /**
  * Asks the bricks of the record and of `others` at once. Anybody can forge a refusal, and a
@@ -54,6 +57,7 @@ export async function askBricks(
   others: AttachGrant["portals"],
 ): Promise<Access> {
   const apis = new Set([...record.grant.portals, ...others].map(({ apiAddress }) => apiAddress));
+  for (const api of listedApis(deps)) apis.add(api);
   const asked = [...apis].map(async (api) => {
     const reply = await showGrant([api], record, record.id);
     if (reply.ok) return reply.value;
@@ -67,6 +71,12 @@ export async function askBricks(
     const isRefused = faults.some(({ code }) => code === "sign_in" || code === "forbidden");
     return isRefused ? { state: "revoked" } : { state: "unknown", why: faults[0]!.message };
   }
+}
+
+/** The way to the cluster if all bricks that this node knows were replaced, or have moved. */
+function listedApis({ apiFile }: NodeDeps): string[] {
+  const listed = apiFile === undefined ? [] : textAt(apiFile).split(",");
+  return listed.flatMap((text) => address.safeParse(text).data ?? []).slice(-listedApisMax);
 }
 
 function withChosenPortals({ host }: NodeDeps, grant: AttachGrant, before: AttachGrant) {

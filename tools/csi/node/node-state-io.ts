@@ -22,6 +22,8 @@ export interface NodeDeps {
   readonly host: HostMachine;
   /** Runs a program of the plugin's own image. */
   readonly run: RunProgram;
+  /** A file with the bricks' present API addresses, with commas between. */
+  readonly apiFile?: string | undefined;
   readonly stateFolder: string;
   readonly identity: NodeIdentity;
   readonly privateKey: KeyObject;

@@ -3,6 +3,8 @@ import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import type { Log, LogLevel } from "../../../brick/platform/log-levels.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
+import type { HealthInput } from "../../../control/health/health-input.ts";
+import type { Command } from "../../../control/state/commands.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
 import type { StopDeadline } from "../runtime/stop-deadline-io.ts";
 import type { ReverseProxy } from "./proxy-options.ts";
@@ -46,8 +48,14 @@ export interface BrickOptions {
   encrypt: boolean | null;
   /** Create a new cluster with this brick. */
   init: boolean;
-  /** Make a brick if the folder never had one. `kubernetes` names the objects that say how. */
-  bootstrap?: { readonly kubernetes: string | null };
+  /** Make a brick if the folder never had one. */
+  bootstrap?: {
+    /** The Helm release whose objects say how. */
+    readonly kubernetes: string | null;
+    /** The label of the Kubernetes node that names its failure domain. */
+    readonly domainLabel: string | null;
+    readonly witness: boolean;
+  };
   /** The file with the master key. If null, the brick generates its own key. */
   masterKeyFile: string | null;
   readonly log: Log;
@@ -76,6 +84,13 @@ export interface RunningBrick {
   statusLine(): string;
   /** The cluster state, if this brick is the Raft leader and has a lease; else null. */
   leaderState(): ClusterState | null;
+  hasLease(): boolean;
+  /** The cluster state, with a new report from each brick that answers. */
+  health(): Promise<HealthInput>;
+  /** Changes the cluster state. Returns null, or why that was refused. */
+  submit(command: Command): Promise<string | null>;
+  /** Learns which bricks of the cluster listen at these addresses now. */
+  findPeers(addresses: readonly string[]): Promise<void>;
   /** Ends sessions and closes the store, and tells `deadline` what it waits for. */
   stop(deadline: StopDeadline): Promise<void>;
 }

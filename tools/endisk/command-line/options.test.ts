@@ -12,6 +12,7 @@ import {
   reachedAddressSchema,
   shareSchema,
   sizeSchema,
+  subnetSchema,
   switchSchema,
   UsageError,
   volumeSizeOption,
@@ -149,4 +150,11 @@ test("a rate may end in /s, and a share must be a percentage", () => {
     assert.throws(() => parseOption("--read", text, shareSchema), /above 0% and at most 100%/);
   }
   assert.throws(() => parseOption("--read", "0.05", shareSchema), /as in 5%/);
+});
+
+test("a subnet stands for this machine's address in it", () => {
+  assert.equal(subnetSchema.parse("127.0.0.0/8:3320"), "127.0.0.1:3320");
+  assert.equal(subnetSchema.parse("[127.0.0.0/8]:3320"), "127.0.0.1:3320");
+  assert.equal(subnetSchema.parse("10.0.0.1:3320"), "10.0.0.1:3320");
+  assert.throws(() => subnetSchema.parse("127.9.0.0/16:3320"), /has no address of this machine/);
 });

@@ -1,3 +1,4 @@
+import { BlockList } from "node:net";
 import { networkInterfaces, totalmem } from "node:os";
 import { z } from "zod";
 import { deviceClasses } from "../../../brick/cluster/brick-reports.ts";
@@ -155,6 +156,21 @@ export function outerHosts(): { host: string; device: string }[] {
   const ipv4 = outer.filter(({ host }) => !host.includes(":"));
   return ipv4.length > 0 ? ipv4 : outer;
 }
+
+/** Turns SUBNET:PORT into this machine's address in that subnet. Other text stays as it is. */
+export const subnetSchema = z.string().transform((text, context) => {
+  const [, base, bits, port] = /^\[?([^/]+)\/(\d+)\]?:(\d+)$/.exec(text) ?? [];
+  if (!z.union([z.cidrv4(), z.cidrv6()]).safeParse(`${base}/${bits}`).success) return text;
+  const family = base!.includes(":") ? "ipv6" : "ipv4";
+  const subnet = new BlockList();
+  subnet.addSubnet(base!, Number(bits), family);
+  const own = Object.values(networkInterfaces()).flatMap((found = []) => found);
+  const host = own.find(({ address }) => subnet.check(address, family))?.address;
+  if (host !== undefined) return addressText({ host, port: Number(port) });
+  const hosts = outerHosts().map((outer) => outer.host);
+  context.addIssue(`has no address of this machine, which has ${hosts.join(", ") || "none"}`);
+  return z.NEVER;
+});
 
 /** The first of `outerHosts`; null if there is none. */
 export function outerHost(): string | null {

@@ -5,6 +5,7 @@ import { z } from "zod";
 import type { Offer } from "../../csi/server-io.ts";
 import { parseOption, parseOptional } from "../command-line/options.ts";
 import { sayLine } from "../command-line/output-io.ts";
+import { durationSchema } from "../command-line/time-options.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
 
 /** The CSI driver. Its code and gRPC are imported on demand, so that bricks never load them. */
@@ -34,6 +35,7 @@ const driverNameSchema = z
   );
 
 interface NodeOptions extends DriverOptions {
+  apiFile?: string;
   nodeName?: string;
   state?: string;
   kubeletDir?: string;
@@ -60,21 +62,35 @@ export function addCsi(endisk: Command): void {
       "folder with the files `token` (an operator of one project), `ca.crt` and `api` (required)",
     )
     .option("--api <HOST:PORT,...>", "API addresses of bricks (default: those in the file `api`)")
+    .option(
+      "--failover-after <DURATION>",
+      "fence a node that is unreachable for so long, and move its pods (default: never)",
+    )
     .action(runController);
 }
 
-async function runController(options: DriverOptions & { credentials?: string; api?: string }) {
+type ControllerOptions = DriverOptions &
+  Partial<Record<"credentials" | "api" | "failoverAfter", string>>;
+
+async function runController(options: ControllerOptions) {
   const folder = parseOption("--credentials", options.credentials, z.string().min(1, "is empty"));
   const { addressList, clusterAt } = await import("../../csi/controller/credentials-io.ts");
   const { controllerOffers } = await import("../../csi/controller/controller.ts");
   const addresses = parseOptional("--api", options.api, addressList);
-  await runDriver(options, controllerOffers(clusterAt(folder, addresses)));
+  const afterMs = parseOptional("--failover-after", options.failoverAfter, durationSchema);
+  const connect = clusterAt(folder, addresses);
+  if (afterMs !== null) {
+    const { movePodsOffDeadNodes } = await import("../../csi/controller/pod-failover-io.ts");
+    void movePodsOffDeadNodes({ ...parseDriverOptions(options), afterMs, connect, log });
+  }
+  await runDriver(options, controllerOffers(connect));
 }
 
 function addNode(csi: Command): void {
   withDriverOptions(csi.command("node"))
     .description("Connect, format, mount and expand the volumes of this node's pods")
     .option("--node-name <NAME>", "this node's name in Kubernetes (required)")
+    .option("--api-file <FILE>", "file with the bricks' API addresses, in case they all change")
     .option("--state <DIR>", "folder for the node's key and its volumes' records (required)")
     .option("--kubelet-dir <DIR>", "register with the kubelet that has this folder")
     .action(async (options: NodeOptions) => {
@@ -85,7 +101,10 @@ function addNode(csi: Command): void {
       const { openNode } = await import("../../csi/node/node-state-io.ts");
       const { startNodePlugin } = await import("../../csi/node/node-plugin.ts");
       const { stayRegistered } = await import("../../csi/node/registration-io.ts");
-      const plugin = startNodePlugin(openNode(name, stateFolder, log), kubeletFolder);
+      const plugin = startNodePlugin(
+        { ...openNode(name, stateFolder, log), apiFile: options.apiFile },
+        kubeletFolder,
+      );
       if (kubeletFolder === null) return runDriver(options, [plugin]);
       const register = () => stayRegistered({ kubeletFolder, driverName, endpoint }, log);
       return runDriver(options, [plugin], register);

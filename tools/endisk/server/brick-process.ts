@@ -8,9 +8,11 @@ import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
 import { openRealPlatform } from "../../../brick/platform/linux/platform-io.ts";
 import type { Log } from "../../../brick/platform/log-levels.ts";
 import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
+import { identifyBrick } from "../../../brick/rpc/identify-brick-io.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
 import { RealSiteNetwork } from "../../../brick/site/site-network-io.ts";
 import { StoreOpenError } from "../../../brick/store/store-open.ts";
+import { healthInput } from "../../../control/api/admin/cluster-status.ts";
 import { ClusterWatch } from "../../../control/api/admin/cluster-watch.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
 import { openSecrets } from "../../../control/api/api-secret-io.ts";
@@ -25,6 +27,7 @@ import {
   type NodeOptions,
   openBrickNode,
 } from "../../../control/node/brick-node.ts";
+import { askAllStats } from "../../../control/node/brick-stats.ts";
 import { handOverWork } from "../../../control/node/planned-stop.ts";
 import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
@@ -132,8 +135,7 @@ export async function startBrick(
   return {
     number: node.number,
     statusLine: () => `brick ${node.number} ${activityOf(node, portal)}`,
-    leaderState: () =>
-      node.control.leader() === node.number && hasLease(node) ? node.control.state() : null,
+    ...controlsOf(node, peers),
     stop: async (deadline) => {
       clearInterval(ticking);
       search.stop();
@@ -148,6 +150,31 @@ export async function startBrick(
       folder.index?.release();
       await deadline.drain("the connections to other bricks", peers.close());
       await deadline.drain("the connections to other sites", sites.close());
+    },
+  };
+}
+
+function controlsOf(
+  node: BrickNode,
+  peers: PeerNetwork,
+): Omit<RunningBrick, "number" | "statusLine" | "stop"> {
+  const { control } = node;
+  return {
+    hasLease: () => hasLease(node),
+    leaderState: () =>
+      control.leader() === node.number && hasLease(node) ? control.state() : null,
+    health: async () =>
+      healthInput({ node, stats: await askAllStats(node.calls, () => control.state()) }),
+    submit: async (command) => {
+      const result = await control.submit(command);
+      return result.ok ? null : result.fault.message;
+    },
+    findPeers: async (addresses) => {
+      const find = async (address: string) => {
+        const listener = await peers.identify(address);
+        if (listener.type === "brick") control.learnPeer(listener.number, address);
+      };
+      await Promise.all(addresses.map(find));
     },
   };
 }
@@ -217,6 +244,7 @@ function peerNetworkOf(options: BrickOptions, { identity, secrets }: BrickFolder
         log,
         found: (number, address) => node.control.learnPeer(number, address),
       }),
+    identify: (address: string) => identifyBrick({ ...member, ...secrets.held }, address),
     close: () => listener?.close(),
   };
 }

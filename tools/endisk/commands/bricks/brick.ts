@@ -23,6 +23,7 @@ import {
   parseOption,
   parseOptional,
   reachedAddressSchema,
+  subnetSchema,
   switchSchema,
   UsageError,
 } from "../../command-line/options.ts";
@@ -82,6 +83,7 @@ export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   supervised?: boolean;
   bootstrap?: true;
   kubernetes?: string;
+  domainLabel?: string;
 }
 
 export const peerEncryptionOption = [
@@ -136,7 +138,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
   const { witness } = given;
   const spare = given.spare === true;
   if (spare && witness) throw new UsageError("--spare and --witness exclude each other");
-  if ((spare || witness) && given.join === undefined) {
+  if ((spare || (witness && given.kubernetes === undefined)) && given.join === undefined) {
     const option = spare ? "--spare" : "--witness";
     throw new UsageError(`${option} belongs to --join: only a new brick can be one`);
   }
@@ -149,10 +151,10 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
   return {
     dataFolder: data,
     indexFolder: given.index,
-    listen: parseOptional("--listen", given.listen, reachedAddressSchema),
-    portal: parseOptional("--portal", given.portal, addressSchema),
+    listen: parseOptional("--listen", given.listen, subnetSchema.pipe(reachedAddressSchema)),
+    portal: parseOptional("--portal", given.portal, subnetSchema.pipe(addressSchema)),
     announce: parseOptional("--announce", given.announce, addressSchema),
-    api: parseOptional("--api", given.api, addressSchema),
+    api: parseOptional("--api", given.api, subnetSchema.pipe(addressSchema)),
     proxy: reverseProxyOf(given),
     site: sitePortOf(given),
     capacityBytes,
@@ -176,6 +178,10 @@ const releaseName = z
   .string()
   .regex(/^[a-z0-9][a-z0-9.-]{0,62}$/, "is not a name in Kubernetes, such as endisk");
 
+const labelName = z
+  .string()
+  .regex(/^(?:[a-z0-9.-]+\/)?[\w.-]+$/, "is not a label, such as topology.kubernetes.io/zone");
+
 function bootstrapOf(given: BrickCommandOptions): BrickOptions["bootstrap"] {
   const kubernetes = parseOptional("--kubernetes", given.kubernetes, releaseName);
   if (kubernetes !== null) {
@@ -185,7 +191,11 @@ function bootstrapOf(given: BrickCommandOptions): BrickOptions["bootstrap"] {
     if (given.join !== undefined)
       throw new UsageError("--kubernetes and --join exclude each other");
   }
-  return given.bootstrap && { kubernetes };
+  const domainLabel = parseOptional("--domain-label", given.domainLabel, labelName);
+  if (domainLabel !== null && (kubernetes === null || given.domain !== undefined)) {
+    throw new UsageError("--domain-label needs --kubernetes, and excludes --domain");
+  }
+  return given.bootstrap && { kubernetes, domainLabel, witness: given.witness === true };
 }
 
 /** Options on the command line override those in the file of --config. */
@@ -211,7 +221,9 @@ Examples:
 
 A new brick joins a cluster with a token that \`endisk join-token\` has printed there:
   endisk brick --data /srv/endisk --listen 10.0.0.2:3320 --portal 10.0.0.2:3260 \\
-    --api 10.0.0.2:3280 --join 10.0.0.1:3280 --token-file join.token`;
+    --api 10.0.0.2:3280 --join 10.0.0.1:3280 --token-file join.token
+
+A subnet stands for this machine's address in it, as in --listen 10.1.0.0/24:3320.`;
 
 export function addBrick(endisk: Command): void {
   const brick = withBrickOptions(
@@ -250,8 +262,9 @@ export function addBrick(endisk: Command): void {
     .option("--bootstrap", "if the folder never had a brick: create a cluster, unless it can join")
     .option(
       "--kubernetes <NAME>",
-      "with --bootstrap, in the DaemonSet NAME-brick: find the cluster by the Secret NAME-cluster",
+      "with --bootstrap, in a pod of the Helm release NAME: find the cluster by the Secret NAME-cluster",
     )
+    .option("--domain-label <NAME>", "with --kubernetes: the node's label that gives --domain")
     .option("--spare", "stay empty until another brick is lost, then take its place")
     .option("--witness", "only vote: never store data, and open no portal")
     .option(
@@ -395,7 +408,7 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
     const start = async () => {
       const token = readIdentity(dataFolder) === null ? options.join?.token : undefined;
       if (supervised && token !== undefined && "file" in token) await tokenGiven(token.file);
-      return withBootstrap(options, () => startBrick(options, restart));
+      return withBootstrap(options, (completed) => startBrick(completed, restart));
     };
     const started = await Promise.race([start(), stopAsked.then(() => null)]);
     if (started === null) deadline = new StopDeadline(log);
@@ -421,19 +434,18 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
 }
 
 /** Starts a brick, with the steps that --bootstrap and --kubernetes add before and after. */
-async function withBootstrap(options: BrickOptions, start: () => Promise<RunningBrick>) {
-  if (options.bootstrap === undefined) return start();
+async function withBootstrap(
+  options: BrickOptions,
+  start: (options: BrickOptions) => Promise<RunningBrick>,
+) {
+  if (options.bootstrap === undefined) return start(options);
   const { kubernetes } = options.bootstrap;
   if (kubernetes === null) {
     await (await import("../../bootstrap/bootstrap-io.ts")).bootstrap(options);
-    return start();
+    return start(options);
   }
-  const { bootstrapInKubernetes } = await import("../../bootstrap/kubernetes-bootstrap-io.ts");
-  const { keepSecrets } = await import("../../bootstrap/secret-keeper-io.ts");
-  await bootstrapInKubernetes(options, kubernetes);
-  const brick = await start();
-  void keepSecrets(options, kubernetes, brick);
-  return brick;
+  const { startInPod } = await import("../../kubernetes/pod-start-io.ts");
+  return startInPod(options, kubernetes, start);
 }
 
 /** Waits for the join token. The supervisor writes it when it is this brick's turn to join. */

@@ -7,9 +7,9 @@ import { type ProblemCode, problemSeverity } from "../../../../control/health/pr
 import { type Severity, severities } from "../../../../control/state/events.ts";
 import { metricsText } from "./metrics.ts";
 
-/** Checks docs/alerts.yml against the metrics that a brick exports. */
+/** Checks alerts.yml against the metrics that a brick exports. */
 
-const text = readFileSync(new URL("../../../../docs/alerts.yml", import.meta.url), "utf8");
+const text = readFileSync(new URL("../../../packaging/chart/alerts.yml", import.meta.url), "utf8");
 
 interface Rule {
   alert: string;

@@ -1,54 +1,64 @@
 {{- if .Values.bricks.enabled }}
 {{- $bricks := .Values.bricks }}
 {{- $component := list . "brick" }}
-{{ include "endisk.account" $component }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  {{- include "endisk.metadata" $component | nindent 2 }}
-rules:
-  # The bricks make these Secrets, so `helm uninstall` leaves them.
-  - apiGroups: [""]
-    resources: [secrets]
-    resourceNames: [{{ .Release.Name }}-cluster, {{ .Release.Name }}-credentials]
-    verbs: [get, create, patch]
-  # No cluster is created before all pods have found their folders empty.
-  - apiGroups: [apps]
-    resources: [daemonsets]
-    resourceNames: [{{ .Release.Name }}-brick]
-    verbs: [get]
-  - apiGroups: [""]
-    resources: [pods]
-    verbs: [list]
+{{- $groups := include "endisk.groups" . | fromJsonArray }}
+{{- $named := list }}
+{{- range $bricks.groups }}{{ $named = append $named .name }}{{ end }}
+{{- range $group := $groups }}
+{{- $isDefault := eq .name "default" }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
-  {{- include "endisk.metadata" $component | nindent 2 }}
+  name: {{ $.Release.Name }}-brick{{ if not $isDefault }}-{{ .name }}{{ end }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels:
+    {{- include "endisk.labels" $component | nindent 4 }}
+  annotations:
+    endisk.io/groups: {{ len $groups | quote }}
 spec:
   selector:
     matchLabels:
       {{- include "endisk.selector" $component | nindent 6 }}
+      endisk.io/group: {{ quote .name }}
   updateStrategy:
+    {{- if $isDefault }}
     type: RollingUpdate
     rollingUpdate: { maxUnavailable: 1, maxSurge: 0 }
+    {{- else }}
+    # The bricks replace these pods, so that only one node of all groups is down at a time.
+    type: OnDelete
+    {{- end }}
   template:
     metadata:
       labels:
-        {{- include "endisk.selector" $component | nindent 8 }}
+        {{- include "endisk.podLabels" $component | nindent 8 }}
+        endisk.io/group: {{ quote .name }}
       annotations:
-        kubectl.kubernetes.io/default-container: brick-1
+        {{- include "endisk.podAnnotations" $component | nindent 8 }}
     spec:
-      {{- include "endisk.pod" (list . $bricks) | nindent 6 }}
-      serviceAccountName: {{ .Release.Name }}-brick
+      {{- include "endisk.pod" (list $ $group) | nindent 6 }}
+      {{- if $named }}
+      affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              - matchExpressions:
+                  - key: {{ quote $bricks.groupLabel }}
+                    operator: {{ ternary "NotIn" "In" $isDefault }}
+                    values: {{ ternary $named (list .name) $isDefault | toJson }}
+      {{- end }}
+      serviceAccountName: {{ $.Release.Name }}-brick
       hostNetwork: true
+      dnsPolicy: {{ $bricks.dnsPolicy }}
       terminationGracePeriodSeconds: 60
       containers:
-        {{- range $at, $folder := $bricks.folders }}
+        {{- range $at, $folder := $group.folders }}
         - name: brick-{{ add1 $at }}
           {{- include "endisk.image" $ | nindent 10 }}
-          args: [brick, --bootstrap, --kubernetes={{ $.Release.Name }}]
+          args: [brick, --bootstrap, --kubernetes={{ $.Release.Name }}{{ if $group.witness }}, --witness{{ end }}]
+          # `endisk report` writes there.
+          workingDir: /tmp
           env:
             - name: NODE_ADDRESS
               valueFrom: { fieldRef: { fieldPath: status.hostIP } }
@@ -58,16 +68,24 @@ spec:
               value: {{ quote $folder }}
             # IPv6 needs the brackets, and IPv4 may have them.
             - name: ENDISK_BRICK_LISTEN
-              value: "[$(NODE_ADDRESS)]:{{ add $bricks.ports.peer $at }}"
+              value: "[{{ $bricks.subnets.peer | default "$(NODE_ADDRESS)" }}]:{{ add $bricks.ports.peer $at }}"
             - name: ENDISK_BRICK_PORTAL
-              value: "[$(NODE_ADDRESS)]:{{ add $bricks.ports.portal $at }}"
+              value: "[{{ and (not $group.witness) $bricks.subnets.portal | default "$(NODE_ADDRESS)" }}]:{{ add $bricks.ports.portal $at }}"
             - name: ENDISK_BRICK_API
               value: "[$(NODE_ADDRESS)]:{{ add $bricks.ports.api $at }}"
-            {{- with $bricks.capacity }}
+            {{- with $bricks.domainLabel }}
+            - name: ENDISK_BRICK_DOMAIN_LABEL
+              value: {{ quote . }}
+            {{- end }}
+            {{- if $.Values.ingress.enabled }}
+            - name: ENDISK_BRICK_PUBLIC_URL
+              value: https://{{ $.Values.ingress.host }}/
+            {{- end }}
+            {{- with $group.capacity }}
             - name: ENDISK_BRICK_CAPACITY
               value: {{ quote . }}
             {{- end }}
-            {{- with $bricks.memory }}
+            {{- with $group.memory }}
             - name: ENDISK_BRICK_MEMORY
               value: {{ quote . }}
             {{- end }}
@@ -92,11 +110,19 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 1000000
-          resources: {{ toJson $bricks.resources }}
-          {{- include "endisk.unprivileged" $ | nindent 10 }}
+          # It asks only whether the process runs. A restart would not bring a quorum back.
+          livenessProbe:
+            httpGet: { path: /alive, port: api-{{ add1 $at }} }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+            terminationGracePeriodSeconds: 20
+          resources: {{ toJson $group.resources }}
+          securityContext: {{ toJson $bricks.securityContext }}
           volumeMounts:
             - { name: folder-{{ add1 $at }}, mountPath: {{ quote $folder }} }
             - { name: state, mountPath: /var/lib/endisk }
+            - { name: tmp, mountPath: /tmp }
             {{- if $bricks.masterKeySecret }}
             - { name: master-key, mountPath: /etc/endisk, readOnly: true }
             {{- end }}
@@ -105,10 +131,12 @@ spec:
             {{- end }}
         {{- end }}
       volumes:
-        {{- range $at, $folder := $bricks.folders }}
+        {{- range $at, $folder := $group.folders }}
         - name: folder-{{ add1 $at }}
-          hostPath: { path: {{ quote $folder }}, type: Directory }
+          hostPath: { path: {{ quote $folder }}, type: Directory{{ if $group.witness }}OrCreate{{ end }} }
         {{- end }}
+        - name: tmp
+          emptyDir: {}
         - name: state
           hostPath: { path: {{ quote $bricks.stateDir }}, type: DirectoryOrCreate }
         {{- with $bricks.masterKeySecret }}
@@ -119,4 +147,5 @@ spec:
         {{- range $bricks.extraVolumes }}
         - {{ toJson . }}
         {{- end }}
+{{- end }}
 {{- end }}

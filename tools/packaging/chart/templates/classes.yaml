@@ -2,6 +2,8 @@ apiVersion: storage.k8s.io/v1
 kind: CSIDriver
 metadata:
   name: {{ .Values.driverName }}
+  labels:
+    {{- include "endisk.labels" (list $ "driver") | nindent 4 }}
 spec:
   attachRequired: true
   podInfoOnMount: false
@@ -15,6 +17,8 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
   name: {{ quote .name }}
+  labels:
+    {{- include "endisk.labels" (list $ "driver") | nindent 4 }}
   {{- if .default }}
   annotations:
     storageclass.kubernetes.io/is-default-class: "true"
@@ -39,6 +43,8 @@ apiVersion: snapshot.storage.k8s.io/v1
 kind: VolumeSnapshotClass
 metadata:
   name: {{ quote .Values.snapshotClass.name }}
+  labels:
+    {{- include "endisk.labels" (list $ "driver") | nindent 4 }}
 driver: {{ .Values.driverName }}
 deletionPolicy: {{ .Values.snapshotClass.deletionPolicy }}
 {{- if include "endisk.groupSnapshots" . }}
@@ -47,6 +53,8 @@ apiVersion: {{ .Values.sidecars.snapshotter.groupApiVersion }}
 kind: VolumeGroupSnapshotClass
 metadata:
   name: {{ quote .Values.snapshotClass.name }}
+  labels:
+    {{- include "endisk.labels" (list $ "driver") | nindent 4 }}
 driver: {{ .Values.driverName }}
 deletionPolicy: {{ .Values.snapshotClass.deletionPolicy }}
 {{- end }}

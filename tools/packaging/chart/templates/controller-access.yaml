@@ -1,6 +1,5 @@
 {{- /* What the sidecars' projects list as their needs. None of it gives access to a Secret. */}}
 {{- $component := list . "controller" }}
-{{- $name := print .Release.Namespace "-" .Release.Name "-controller" }}
 {{ include "endisk.account" $component }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -12,10 +11,7 @@ rules:
     resources: [leases]
     verbs: [get, list, watch, create, update, delete]
 ---
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {{ $name }}
+{{ include "endisk.clusterRole" $component }}
 rules:
   - apiGroups: [""]
     resources: [persistentvolumes]
@@ -66,16 +62,12 @@ rules:
     resources: [volumegroupsnapshotcontents/status]
     verbs: [update, patch]
   {{- end }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: {{ $name }}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {{ $name }}
-subjects:
-  - kind: ServiceAccount
-    name: {{ .Release.Name }}-controller
-    namespace: {{ .Release.Namespace | quote }}
+  {{- if .Values.failover.enabled }}
+  # The controller itself needs these, to move pods off a dead node.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, delete]
+  - apiGroups: [storage.k8s.io]
+    resources: [volumeattachments]
+    verbs: [delete]
+  {{- end }}

@@ -24,9 +24,9 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "endisk.selector" $component | nindent 8 }}
+        {{- include "endisk.podLabels" $component | nindent 8 }}
       annotations:
-        kubectl.kubernetes.io/default-container: controller
+        {{- include "endisk.podAnnotations" $component | nindent 8 }}
     spec:
       {{- include "endisk.pod" (list . .Values.controller) | nindent 6 }}
       serviceAccountName: {{ .Release.Name }}-controller
@@ -42,11 +42,7 @@ spec:
                 labelSelector:
                   matchLabels:
                     {{- include "endisk.selector" $component | nindent 20 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65534
-        runAsGroup: 65534
-        seccompProfile: { type: RuntimeDefault }
+      {{- include "endisk.nobody" . | nindent 6 }}
       containers:
         - name: controller
           {{- include "endisk.image" . | nindent 10 }}
@@ -58,6 +54,9 @@ spec:
             - --credentials=/etc/endisk
             {{- with .Values.cluster.api }}
             - {{ print "--api=" . | quote }}
+            {{- end }}
+            {{- if .Values.failover.enabled }}
+            - --failover-after={{ .Values.failover.after }}
             {{- end }}
           resources: {{ toJson .Values.controller.resources }}
           {{- include "endisk.unprivileged" . | nindent 10 }}
@@ -77,8 +76,8 @@ spec:
             - --kube-api-qps=50
             - --kube-api-burst=100
             {{- end }}
-            {{- range $own }}
-            - {{ . }}
+            {{- range concat $own (get $sidecars $name).extraArgs }}
+            - {{ quote . }}
             {{- end }}
           resources: {{ toJson $sidecars.resources }}
           {{- include "endisk.unprivileged" $ | nindent 10 }}

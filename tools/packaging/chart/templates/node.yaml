@@ -15,7 +15,9 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "endisk.selector" $component | nindent 8 }}
+        {{- include "endisk.podLabels" $component | nindent 8 }}
+      annotations:
+        {{- include "endisk.podAnnotations" $component | nindent 8 }}
     spec:
       {{- include "endisk.pod" (list . .Values.node) | nindent 6 }}
       automountServiceAccountToken: false
@@ -31,6 +33,9 @@ spec:
             - {{ print "--endpoint=unix://" $plugin "/csi.sock" | quote }}
             - {{ print "--state=" $plugin "/state" | quote }}
             - {{ print "--kubelet-dir=" .Values.kubeletDir | quote }}
+            {{- if .Values.bricks.enabled }}
+            - --api-file=/etc/endisk/api
+            {{- end }}
             - --driver-name={{ .Values.driverName }}
             - --node-name=$(NODE_NAME)
           env:
@@ -44,6 +49,9 @@ spec:
               mountPropagation: Bidirectional
             - { name: dev, mountPath: /dev }
             - { name: sys, mountPath: /sys }
+            {{- if .Values.bricks.enabled }}
+            - { name: bricks, mountPath: /etc/endisk, readOnly: true }
+            {{- end }}
       volumes:
         - name: kubelet
           hostPath: { path: {{ quote .Values.kubeletDir }}, type: Directory }
@@ -51,3 +59,8 @@ spec:
           hostPath: { path: /dev, type: Directory }
         - name: sys
           hostPath: { path: /sys, type: Directory }
+        {{- if .Values.bricks.enabled }}
+        # The bricks make it, and keep their addresses in it.
+        - name: bricks
+          configMap: { name: {{ .Release.Name }}-bricks, optional: true }
+        {{- end }}

@@ -4,14 +4,15 @@ import type { Api } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import type { BrickOptions } from "../command-line/brick-options.ts";
-import type { Secret } from "./kubernetes-api-io.ts";
+import type { StoredData } from "./stored-data-io.ts";
 
 /** The Kubernetes Secret by which new bricks find their cluster. */
 
 /** The objects of `--kubernetes NAME`. The chart uses the same names. */
 export function namesOf(name: string) {
   return {
-    daemonSet: `${name}-brick`,
+    brickList: `${name}-bricks`,
+    guard: `${name}-guard`,
     clusterSecret: `${name}-cluster`,
     credentials: `${name}-credentials`,
   };
@@ -24,7 +25,7 @@ export function clusterData(folder: string, clusterId: string, apiAddresses: rea
 }
 
 /** An admin's client of the cluster that the Secret's content names. */
-export function clientOf(data: Secret["data"], { machine }: BrickOptions): Api {
+export function clientOf(data: StoredData["data"], { machine }: BrickOptions): Api {
   const secret = Buffer.from(data["cluster.secret"] ?? "", "hex");
   return apiClient({ addresses: data.api?.split(",") ?? [], secret, by: `the pod on ${machine}` });
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import { replyIn } from "./kubernetes-api-io.ts";
+import { replyIn } from "./api-server-io.ts";
 
 const schema = z.object({ metadata: z.object({ resourceVersion: z.string() }) });
 
