@@ -60,6 +60,7 @@ export interface Login {
   readonly negotiation: Negotiation;
   /** Text collected from requests with the C (continue) bit, until the last one arrives. */
   text: Buffer[];
+  /** The length of all text so far, since the negotiation remembers every key. */
   textBytes: number;
   /** The rest of an answer that did not fit in one PDU. */
   unsentText: Buffer | null;
@@ -151,7 +152,6 @@ export function stepLogin(login: Login, pdu: Pdu): LoginStep {
   }
   const offers = decodeText(Buffer.concat(login.text));
   login.text = [];
-  login.textBytes = 0;
   if (offers === undefined) return refuse(loginStatus.initiatorError, "text is not key=value");
   return answerOffers(login, request, offers);
 }
