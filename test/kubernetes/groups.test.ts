@@ -8,7 +8,6 @@ import {
   assertDriverRanClean,
   claim,
   drain,
-  installChart,
   mostNodesDown,
   startStory,
   untilBudgetIsOpen,
@@ -37,7 +36,7 @@ step("the groups form one cluster, in their zones and on the storage network", a
   await cluster.kubectl("label", "node", small.name, `${zone}=east`);
   await cluster.kubectl("label", "node", large.name, `${zone}=west`, "endisk.io/group=large");
   await cluster.kubectl("label", "node", witness.name, "endisk.io/group=witness");
-  await installChart(cluster, ...values, "--wait");
+  await cluster.helm("install", ...values, "--wait");
   await untilBudgetIsOpen(cluster);
   const found = (await bricks()).map(
     (brick) =>

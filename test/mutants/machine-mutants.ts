@@ -37,6 +37,20 @@ export const machineMutants: readonly Mutant[] = [
   ]),
   ...inFile("tools/endisk/kubernetes/node-plan.test.ts", [
     {
+      name: "drain: the leader releases a node while the budget is open",
+      file: "tools/endisk/kubernetes/guard-plan.ts",
+      text: "wasClosed && whyClosed !== null",
+      instead: "whyClosed !== null",
+      scenario: "the leader lets a node go only if no eviction can race with that",
+    },
+    {
+      name: "drain: an update restarts bricks beside a drained node",
+      file: "tools/endisk/kubernetes/guard-plan.ts",
+      text: " && unguarded.length === 0",
+      instead: "",
+      scenario: "an update and a drain exclude each other",
+    },
+    {
       name: "drain: a drained node counts as staying",
       file: "tools/endisk/kubernetes/node-plan.ts",
       text: "rules.unguarded.includes(nodeOf(brick))",

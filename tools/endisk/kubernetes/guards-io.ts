@@ -1,5 +1,4 @@
 import { z } from "zod";
-import type { Facts } from "../../../control/health/safety.ts";
 import { callServer, texts } from "../../kubernetes/api-server-io.ts";
 import {
   deletePod,
@@ -10,19 +9,16 @@ import {
   readinessOf,
 } from "../../kubernetes/objects-io.ts";
 import { namesOf } from "./cluster-secret.ts";
-import { drainObstacles } from "./node-plan.ts";
-import { placedPods } from "./workloads-io.ts";
+import type { Guard, planGuards } from "./guard-plan.ts";
+import { livePods } from "./workloads-io.ts";
 
-/**
- * A drain passes the pods of a DaemonSet by. So each node with bricks also has a guard: an idle pod
- * that a drain must evict, under one PodDisruptionBudget.
- *
- * - While any one node may go, the budget allows one eviction. Kubernetes decides between rivals.
- * - Otherwise it allows none, and the leader deletes the guard of a cordoned node that may go.
- * - A guard is ready only while its brick's /ready answers. So no drain ends without a leader.
- */
+/** Reads the guards and their budget, and carries out what guard-plan.ts decides. */
 
-const reasonKey = "endisk.io/drains-wait";
+const annotationKeys = {
+  reason: "endisk.io/drains-wait",
+  allowsOneCopy: "endisk.io/allow-one-copy",
+  valuesHash: "endisk.io/guard-values",
+};
 const bypassText = "deleting its guard pod overrides this, at the risk of a pause or of lost data";
 
 const budgetObject = z.object({
@@ -32,7 +28,8 @@ const budgetObject = z.object({
 });
 const scaleObject = z.object({ spec: z.object({ replicas: z.int().default(0) }) });
 
-type Guards = NonNullable<Awaited<ReturnType<typeof readGuards>>>;
+type GuardPod = Guard & { readonly pod: Pod };
+type GuardObjects = NonNullable<Awaited<ReturnType<typeof readGuards>>>;
 
 /** Logs a text about a subject, and returns true, unless it has said the same a short while ago. */
 export type Notify = (subject: string, text: string) => boolean;
@@ -41,79 +38,58 @@ export type Notify = (subject: string, text: string) => boolean;
 export async function readGuards(release: string) {
   const name = namesOf(release).guard;
   const budgetPath = `/apis/policy/v1/{}/poddisruptionbudgets/${name}`;
-  // The budget comes first: if it is closed, no guard is evicted after the pods were listed.
   const budget = await callServer(budgetObject, "get", budgetPath);
   if (budget === null) return null;
-  const pods = await placedPods(release, "guard");
-  return { budget, budgetPath, pods, scalePath: `/apis/apps/v1/{}/replicasets/${name}/scale` };
+  const wasClosed = budget.spec.maxUnavailable === 0;
+  const hashOf = (object: Pod | typeof budget) =>
+    object.metadata.annotations[annotationKeys.valuesHash];
+  const guards: GuardPod[] = [];
+  for (const pod of await livePods(release, "guard")) {
+    const node = pod.spec.nodeName;
+    const isEvicted = pod.metadata.name in budget.status.disruptedPods;
+    guards.push({
+      pod,
+      node,
+      isHolding: pod.status.phase === "Running" && !isEvicted,
+      isReady: readinessOf(pod) === "True",
+      isOutdated: hashOf(pod) !== hashOf(budget),
+      isCordoned: wasClosed && node !== "" && (await getNode(node))?.spec.unschedulable === true,
+    });
+  }
+  const allowsOneCopy = budget.metadata.annotations[annotationKeys.allowsOneCopy] === "true";
+  const scalePath = `/apis/apps/v1/{}/replicasets/${name}/scale`;
+  return { guards, wasClosed, allowsOneCopy, budget, budgetPath, scalePath };
 }
 
-/** `nodes` are those with bricks or their pods. `facts` must be newer than `guards`. */
-export async function keepGuards(
-  guards: Guards,
-  { facts, nodes, notify }: { facts: Facts; nodes: readonly string[]; notify: Notify },
+export async function applyGuardPlan(
+  objects: GuardObjects,
+  { whyClosed, replicas, deleted, waiting }: ReturnType<typeof planGuards<GuardPod>>,
+  notify: Notify,
 ): Promise<void> {
-  const { budget, pods } = guards;
-  // Kubernetes evicts a pending pod whatever its budget says.
-  const holding = pods.filter(
-    (pod) => pod.status.phase === "Running" && !(pod.metadata.name in budget.status.disruptedPods),
-  );
-  const rules = {
-    unguarded: nodes.filter((node) => !holding.some(({ spec }) => spec.nodeName === node)),
-    allowsOneCopy: budget.metadata.annotations["endisk.io/allow-one-copy"] === "true",
-  };
-  const obstacles = new Map(nodes.map((node) => [node, drainObstacles(facts, node, rules)]));
-  const [whyClosed = null] = [
-    ...rules.unguarded.map((node) => `${node} is drained, or its guard has not started`),
-    ...[...obstacles].flatMap(([node, reasons]) => reasons.map((why) => `${node}: ${why}`)),
-    ...holding
-      .filter((pod) => readinessOf(pod) !== "True")
-      .map(({ spec }) => `the guard of ${spec.nodeName} is not ready`),
-  ];
-  if (!(await setBudget(guards, whyClosed))) return;
-  // With fewer replicas than placed pods, the ReplicaSet could delete a guard that holds a drain.
-  await scaleTo(guards, Math.max(nodes.length, pods.length));
-  for (const pod of pods) if (!nodes.includes(pod.spec.nodeName)) await deletePod(pod, "now");
-  if (whyClosed === null || budget.spec.maxUnavailable !== 0) return;
-  for (const pod of holding) {
-    // The next verdict has to know of this one.
-    if (await answerDrain(pod, obstacles.get(pod.spec.nodeName) ?? [], notify)) return;
+  await setBudget(objects, whyClosed);
+  const scale = await callServer(scaleObject, "get", objects.scalePath);
+  if (scale?.spec.replicas !== replicas) {
+    await callServer(scaleObject, "patch", objects.scalePath, { spec: { replicas } });
+  }
+  for (const { pod } of deleted) await deletePod(pod, "now");
+  for (const { guard, why } of waiting) {
+    const message = `the drain of ${guard.node} waits: ${why} (${bypassText})`;
+    const node = notify(`node ${guard.node}`, message) ? await getNode(guard.node) : null;
+    if (node === null) continue;
+    await postEvent("Node", node.metadata, { reason: "DrainWaits", message });
+    await postEvent("Pod", guard.pod.metadata, { reason: "DrainWaits", message });
   }
 }
 
-/** Returns false if it was to be opened, but has changed since it was read. */
-async function setBudget({ budget, budgetPath }: Guards, whyClosed: string | null) {
+/** Opens the budget only if it is still as it was read. */
+async function setBudget({ budget, budgetPath }: GuardObjects, whyClosed: string | null) {
   const { resourceVersion, annotations } = budget.metadata;
   const maxUnavailable = whyClosed === null ? 1 : 0;
-  const isSaid = (annotations[reasonKey] ?? null) === whyClosed;
-  if (isSaid && budget.spec.maxUnavailable === maxUnavailable) return true;
+  const hasSameReason = (annotations[annotationKeys.reason] ?? null) === whyClosed;
+  if (hasSameReason && budget.spec.maxUnavailable === maxUnavailable) return;
   const condition = whyClosed === null && { resourceVersion };
-  const patch = {
-    metadata: { ...condition, annotations: { [reasonKey]: whyClosed } },
+  await callServer(budgetObject, "patch", budgetPath, {
+    metadata: { ...condition, annotations: { [annotationKeys.reason]: whyClosed } },
     spec: { maxUnavailable },
-  };
-  return (await callServer(budgetObject, "patch", budgetPath, patch)) !== null;
-}
-
-async function scaleTo({ scalePath }: Guards, replicas: number): Promise<void> {
-  const scale = await callServer(scaleObject, "get", scalePath);
-  if (scale?.spec.replicas === replicas) return;
-  await callServer(scaleObject, "patch", scalePath, { spec: { replicas } });
-}
-
-/** If the guard's node is cordoned, lets it go or says why not. Returns whether it may go. */
-async function answerDrain(guard: Pod, reasons: readonly string[], notify: Notify) {
-  const name = guard.spec.nodeName;
-  const node = await getNode(name);
-  if (!node?.spec.unschedulable) return false;
-  if (reasons.length === 0) {
-    await deletePod(guard, "now");
-    return true;
-  }
-  const message = `the drain of ${name} waits: ${reasons.join("; ")} (${bypassText})`;
-  if (notify(`node ${name}`, message)) {
-    await postEvent("Node", node.metadata, { reason: "DrainWaits", message });
-    await postEvent("Pod", guard.metadata, { reason: "DrainWaits", message });
-  }
-  return false;
+  });
 }

@@ -8,7 +8,8 @@ import type { BrickOptions, RunningBrick } from "../command-line/brick-options.t
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { listedPeers, lostKey, mendedList, peerKey } from "./brick-list.ts";
 import { namesOf } from "./cluster-secret.ts";
-import { keepGuards, type Notify, readGuards } from "./guards-io.ts";
+import { planGuards } from "./guard-plan.ts";
+import { applyGuardPlan, type Notify, readGuards } from "./guards-io.ts";
 import { nodeOf, rebuildObstacle } from "./node-plan.ts";
 import { changeData, getData, replaceData, type StoredData } from "./stored-data-io.ts";
 import { areComplete, type BrickGroup, brickGroups, outdatedPods } from "./workloads-io.ts";
@@ -19,7 +20,7 @@ import { areComplete, type BrickGroup, brickGroups, outdatedPods } from "./workl
  * round keeps nothing for the next, so a new leader just goes on.
  */
 
-const enlistEveryMs = 60_000;
+const publishEveryMs = 60_000;
 /** Kubernetes forgets an event after an hour. */
 const repeatNoticeMs = 10 * 60_000;
 
@@ -28,7 +29,7 @@ export class NodeKeeper {
   readonly #release: string;
   readonly #brick: RunningBrick;
   readonly #notices = new Map<string, { text: string; untilMs: number }>();
-  #enlistAtMs = 0;
+  #publishAtMs = 0;
 
   constructor(options: BrickOptions, release: string, brick: RunningBrick) {
     this.#options = options;
@@ -37,14 +38,14 @@ export class NodeKeeper {
   }
 
   /** Keeps this brick's address in the list. Without a quorum, it looks for the others there. */
-  async enlist(): Promise<void> {
-    if (this.#brick.hasLease() && performance.now() < this.#enlistAtMs) return;
+  async publishAddress(): Promise<void> {
+    if (this.#brick.hasLease() && performance.now() < this.#publishAtMs) return;
     const own = readIdentity(this.#options.dataFolder)!;
     const list = await this.#readList();
     const isListed =
       list.data[peerKey(own)] === own.listen ||
       (await changeData(list, { [peerKey(own)]: own.listen }));
-    if (isListed) this.#enlistAtMs = performance.now() + enlistEveryMs;
+    if (isListed) this.#publishAtMs = performance.now() + publishEveryMs;
     if (this.#brick.hasLease()) return;
     await this.#brick.findPeers(listedPeers(list).filter((address) => address !== own.listen));
   }
@@ -62,17 +63,23 @@ export class NodeKeeper {
     const bricks = Object.values(facts.state.bricks).filter(
       (brick) => list.data[peerKey(brick)] === brick.peerAddress && brick.status !== "removed",
     );
-    const nodes = [...new Set([...pods.keys(), ...bricks.filter(mayHoldChunks).map(nodeOf)])];
-    const named = nodes.filter((node) => node !== "").sort();
-    if (guards !== null) await keepGuards(guards, { facts, nodes: named, notify: this.#notify });
-    await replaceData(list, mendedList(list, facts.state, new Date().toISOString()));
-    for (const brick of bricks) {
-      const cause = await whyGone(facts, brick, pods.get(nodeOf(brick)));
-      // The space that one rebuild takes must be known before the next begins.
-      if (cause !== null && (await this.#retire(facts, brick, { cause, list }))) return;
+    const names = new Set([...pods.keys(), ...bricks.filter(mayHoldChunks).map(nodeOf)]);
+    const nodes = [...names].filter((node) => node !== "").sort();
+    const update = nextUpdate(facts, groups);
+    const plan = guards && planGuards(facts, { ...guards, nodes, isUpdating: !!update?.isServing });
+    try {
+      if (plan !== null) await applyGuardPlan(guards!, plan, this.#notify);
+      const isHeld = update?.isServing && plan?.allowsUpdate === false;
+      if (update && !isHeld) await deletePod(update.pod, "gracefully");
+      await replaceData(list, mendedList(list, facts.state, new Date().toISOString()));
+    } finally {
+      // An admission policy that refuses one of those changes must not delay a rebuild.
+      for (const brick of bricks) {
+        const cause = await whyGone(facts, brick, pods.get(nodeOf(brick)));
+        // The space that one rebuild takes must be known before the next begins.
+        if (cause !== null && (await this.#retire(facts, brick, { cause, list }))) break;
+      }
     }
-    const outdated = nextToUpdate(facts, groups);
-    if (outdated !== undefined) await deletePod(outdated, "gracefully");
   }
 
   /**
@@ -129,19 +136,18 @@ function runningBricksIn({ state, stats }: HealthInput, { spec }: Pod): number {
 }
 
 /**
- * Kubernetes would update all DaemonSets at once, and so stop one node of each group. So it updates
- * only the default group, and the leader then deletes the other pods one at a time.
+ * Kubernetes would update all DaemonSets at once, and so stop one node of each group. So a release
+ * with groups leaves updates to the leader, which deletes one outdated pod at a time.
  */
-function nextToUpdate(facts: HealthInput, groups: readonly BrickGroup[]): Pod | undefined {
-  const isOurs = ({ spec }: BrickGroup) => spec.updateStrategy.type === "OnDelete";
-  const outdated = groups.filter(isOurs).flatMap(outdatedPods);
-  const isReady = (pod: Pod) => readinessOf(pod) === "True";
-  const isQuiet =
-    areComplete(groups) &&
-    groups.every((group) => isOurs(group) || outdatedPods(group).length === 0) &&
-    groups.every(({ pods }) => pods.every(isReady)) &&
-    isRecovered(facts);
+function nextUpdate(facts: HealthInput, groups: readonly BrickGroup[]) {
+  const outdated = groups
+    .filter(({ spec }) => spec.updateStrategy.type === "OnDelete")
+    .flatMap(outdatedPods);
+  const unready = groups.flatMap(({ pods }) => pods).filter((pod) => readinessOf(pod) !== "True");
+  if (unready.length === 0 && areComplete(groups) && isRecovered(facts)) {
+    return outdated[0] && { pod: outdated[0], isServing: true };
+  }
   // The update may be what mends a pod whose bricks do not start.
-  const isBroken = (pod: Pod) => !isReady(pod) && runningBricksIn(facts, pod) === 0;
-  return isQuiet ? outdated[0] : outdated.find(isBroken);
+  const broken = outdated.find((pod) => unready.includes(pod) && runningBricksIn(facts, pod) === 0);
+  return broken && { pod: broken, isServing: false };
 }

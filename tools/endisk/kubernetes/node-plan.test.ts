@@ -6,6 +6,7 @@ import {
   withBrick,
   withStats,
 } from "../../../control/health/testing/healthy-input.ts";
+import { type Guard, type GuardInput, planGuards } from "./guard-plan.ts";
 import { type DrainRules, drainObstacles, rebuildObstacle } from "./node-plan.ts";
 
 /** Bricks 1, 2 and 3 run on the nodes a, b and c. */
@@ -55,4 +56,60 @@ test("a deleted node's brick is not given up while it has the only copy, or noth
   assert.match(obstacleIn(withStats(facts, 1, { uncountedShards: 1 }))!, /still checking/);
   assert.match(obstacleIn(withBrick(facts, 2, down))!, /only on bricks 2, 3/);
   assert.match(obstacleIn(withBrick(facts, 3, { usedBytes: 2 ** 50 }))!, /add a brick/);
+});
+
+/** The plan for guards that are well on a, b and c, apart from `changes`. */
+function plan(
+  facts: HealthInput,
+  changes: Record<string, Partial<Guard>>,
+  more: Partial<GuardInput<Guard>> = {},
+) {
+  const well = { isHolding: true, isReady: true, isOutdated: false, isCordoned: false };
+  const nodes = ["a", "b", "c"];
+  const guards = nodes.map((node) => ({ node, ...well, ...changes[node] }));
+  const input = { guards, nodes, wasClosed: true, allowsOneCopy: false, isUpdating: false };
+  const made = planGuards(facts, { ...input, ...more });
+  return { ...made, deleted: made.deleted.map(({ node }) => node) };
+}
+const cordoned = { isCordoned: true };
+const evicted = { node: "", isHolding: false, isReady: false };
+
+test("the budget is open only while any node may go", () => {
+  assert.equal(plan(healthy, { a: cordoned }).whyClosed, null);
+  const second = plan(healthy, { a: evicted, b: cordoned });
+  assert.match(second.whyClosed!, /^a is drained/);
+  assert.match(second.waiting[0]!.why!, /^a must first be back/);
+  assert.deepEqual(second.deleted, []);
+});
+
+test("the leader lets a node go only if no eviction can race with that", () => {
+  const facts = withBrick(healthy, 3, down);
+  assert.deepEqual(plan(facts, { b: cordoned, c: cordoned }).deleted, ["c"]);
+  assert.deepEqual(plan(facts, { c: cordoned }, { wasClosed: false }).deleted, []);
+});
+
+test("the leader does not guess which of several cordoned nodes is being drained", () => {
+  const joining = { nodes: ["a", "b", "c", "d"] };
+  assert.deepEqual(plan(healthy, { b: cordoned }, joining).deleted, ["b"]);
+  assert.deepEqual(plan(healthy, { b: cordoned, c: cordoned }, joining).deleted, []);
+  assert.deepEqual(plan(healthy, { a: { isReady: false }, b: cordoned }).deleted, []);
+});
+
+test("an outdated guard is replaced if it does not work, but never while it holds a drain", () => {
+  const stuck = { isOutdated: true, isReady: false };
+  assert.deepEqual(plan(healthy, { a: { ...stuck, ...evicted } }).deleted, [""]);
+  const changes = { a: stuck, b: { ...stuck, ...cordoned }, c: { isOutdated: true } };
+  assert.deepEqual(plan(healthy, changes).deleted, ["a"]);
+  assert.deepEqual(plan(withBrick(healthy, 3, down), { a: stuck }).deleted, []);
+  assert.equal(plan(healthy, {}, { nodes: ["a", "b"] }).replicas, 3);
+});
+
+test("an update and a drain exclude each other", () => {
+  const updating = plan(healthy, { a: cordoned }, { isUpdating: true });
+  assert.deepEqual(
+    [updating.allowsUpdate, updating.whyClosed],
+    [true, "the bricks are being updated"],
+  );
+  assert.equal(plan(healthy, { a: evicted }, { isUpdating: true }).allowsUpdate, false);
+  assert.equal(plan(healthy, {}, { isUpdating: true, wasClosed: false }).allowsUpdate, false);
 });

@@ -31,7 +31,7 @@ export function nodeOf(brick: BrickRecord): string {
 /** Why the node must not be drained now. Empty if it may be. */
 export function drainObstacles(facts: Facts, node: string, rules: DrainRules): string[] {
   const bricks = Object.values(facts.state.bricks);
-  const members = bricks.filter(mayHoldChunks).filter((brick) => !isEmptied(brick));
+  const members = neededBricks(facts);
   const own = members.filter((brick) => nodeOf(brick) === node);
   if (own.length === 0) return [];
   const others = members.filter((brick) => !own.includes(brick));
@@ -54,6 +54,11 @@ export function drainObstacles(facts: Facts, node: string, rules: DrainRules): s
     reasons.push(`it may have the only copy of ${listText(single)}: ${how}`);
   }
   return reasons;
+}
+
+/** The bricks that have data or a vote, or may get them. */
+export function neededBricks({ state }: Facts): BrickRecord[] {
+  return Object.values(state.bricks).filter((brick) => mayHoldChunks(brick) && !isEmptied(brick));
 }
 
 /** Whether `endisk brick drain` has left nothing on the brick. */

@@ -18,7 +18,7 @@ export async function startInPod(
   const nodes = new NodeKeeper(options, release, brick);
   const steps = {
     "the Secrets cannot be kept up to date": () => secrets.check(),
-    "this brick cannot publish its address": () => nodes.enlist(),
+    "this brick cannot publish its address": () => nodes.publishAddress(),
     "drains and deleted nodes cannot be followed": async () => {
       if (secrets.isOwnCluster) await nodes.followNodes();
     },

@@ -27,18 +27,16 @@ function selectorOf(release: string, component: string) {
   return { labelSelector: labels.map((pair) => `app.kubernetes.io/${pair.join("=")}`).join() };
 }
 
-/** The pods that have a node, and are neither over nor being deleted. */
-export async function placedPods(release: string, component: "brick" | "guard"): Promise<Pod[]> {
+/** The pods that are neither over nor being deleted. */
+export async function livePods(release: string, component: "brick" | "guard"): Promise<Pod[]> {
   const pods = await listObjects(podObject, "/api/v1/{}/pods", selectorOf(release, component));
-  return pods.filter(
-    (pod) => pod.spec.nodeName !== "" && !pod.metadata.deletionTimestamp && !hasEnded(pod),
-  );
+  return pods.filter((pod) => !pod.metadata.deletionTimestamp && !hasEnded(pod));
 }
 
 export async function brickGroups(release: string): Promise<BrickGroup[]> {
   const path = "/apis/apps/v1/{}/daemonsets";
   const sets = await listObjects(daemonSetObject, path, selectorOf(release, "brick"));
-  const pods = await placedPods(release, "brick");
+  const pods = (await livePods(release, "brick")).filter(({ spec }) => spec.nodeName !== "");
   return sets.map((set) => ({
     ...set,
     pods: pods.filter((pod) => pod.metadata.ownerReferences[0]?.uid === set.metadata.uid),

@@ -31,7 +31,8 @@ bricks:
   # set, else by the node's memory and the capacity.
   memory: ""
   # Selected nodes that differ. A node is in the group whose name is the value of its `groupLabel`.
-  # A group may have its own folders, capacity, memory, resources and tolerations.
+  # A group may have its own folders, capacity, memory, resources and tolerations. Add or remove one
+  # only while no node with bricks has its label, or all those nodes restart at once.
   #   - { name: large, folders: [/srv/disk1, /srv/disk2] }
   #   - { name: witness, witness: true }
   groups: []

@@ -22,7 +22,7 @@ spec:
       {{- include "endisk.selector" $component | nindent 6 }}
       endisk.io/group: {{ quote .name }}
   updateStrategy:
-    {{- if $isDefault }}
+    {{- if not $named }}
     type: RollingUpdate
     rollingUpdate: { maxUnavailable: 1, maxSurge: 0 }
     {{- else }}

@@ -8,6 +8,8 @@
   {{- $toleration := dict "key" (print "node.kubernetes.io/" .) "operator" "Exists" "effect" "NoExecute" }}
   {{- $tolerations = append $tolerations $toleration }}
 {{- end }}
+{{- $place := set (pick .Values.bricks "nodeSelector" "priorityClassName") "tolerations" (uniq $tolerations) }}
+{{- $hash := list $place (include "endisk.image" .) .Values.image .Values.bricks.ports.api | toJson | sha256sum }}
 # The bricks set maxUnavailable. Until they do, the budget allows no eviction.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -15,6 +17,7 @@ metadata:
   {{- include "endisk.metadata" $component | nindent 2 }}
   annotations:
     endisk.io/allow-one-copy: {{ quote .Values.guard.allowOneCopy }}
+    endisk.io/guard-values: {{ quote $hash }}
 spec:
   selector:
     matchLabels:
@@ -35,11 +38,11 @@ spec:
         {{- include "endisk.podLabels" $component | nindent 8 }}
       annotations:
         {{- include "endisk.podAnnotations" $component | nindent 8 }}
+        endisk.io/guard-values: {{ quote $hash }}
         # A node with bricks is not idle, however few pods it has.
         cluster-autoscaler.kubernetes.io/safe-to-evict: "false"
     spec:
-      {{- $place := pick .Values.bricks "nodeSelector" "priorityClassName" }}
-      {{- include "endisk.pod" (list . (set $place "tolerations" (uniq $tolerations))) | nindent 6 }}
+      {{- include "endisk.pod" (list . $place) | nindent 6 }}
       automountServiceAccountToken: false
       hostNetwork: true
       terminationGracePeriodSeconds: 0
