@@ -15,7 +15,7 @@ import { drainObstacles, neededBricks, nodeOf } from "./node-plan.ts";
 export interface Guard {
   /** Empty while it has none. */
   readonly node: string;
-  /** It runs, and is not being evicted. Kubernetes evicts a pending pod whatever its budget says. */
+  /** It runs, and is not being evicted. No budget protects a pod that is still pending. */
   readonly isHolding: boolean;
   readonly isReady: boolean;
   /** The chart's values have changed since it was made. */
