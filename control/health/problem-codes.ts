@@ -80,6 +80,7 @@ export const problemTable = {
   backup_failed: ["warning", "The last backup of a volume to a repository failed."],
   backup_old: ["warning", "A volume's last good backup is older than twice its interval."],
   backup_skipped: ["warning", "A schedule cannot back up encrypted volumes to its repository."],
+  schedule_missing: ["warning", "Volumes lack the schedule that their labels demand."],
   backup_missing: ["info", "Some volumes have neither a recent backup nor a backup schedule."],
   backups_damaged: ["warning", "A check of a repository found damaged backups."],
   recovery_key_unconfirmed: ["warning", "A repository's recovery key may not have been saved."],

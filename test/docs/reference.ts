@@ -51,7 +51,7 @@ const subjects = [
     "hosts, users and tokens",
     /^(?:attach|detach|host|discovery|login|session|user|api-token|credential|audit|certif)/,
   ],
-  ["machines", "setting up and upgrading machines", /^(?:setup|upgrade|doctor|report|csi)/],
+  ["machines", "setting up and upgrading machines", /^(?:setup|upgrade|doctor|report|csi|claim)/],
   ["cluster", "the cluster and its bricks", /^/],
 ] as const;
 

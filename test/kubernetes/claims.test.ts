@@ -1,4 +1,8 @@
 import assert from "node:assert/strict";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { MiB } from "../../brick/sizes.ts";
+import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
 import { chartFolder, inRelease, waitMsMax } from "./cluster-io.ts";
 import { until } from "./control-plane-io.ts";
 import {
@@ -28,19 +32,16 @@ step("the chart's bricks form one cluster, with a brick on each storage node", a
   await cluster.kubectl("create", "namespace", "endisk");
   const key = `--from-literal=master.key=${"5a".repeat(32)}`;
   await cluster.kubectl("create", "secret", "generic", "master", key, inRelease);
-  await installChart(cluster, "--set=bricks.masterKeySecret=master");
+  await installChart(cluster, "--set=bricks.masterKeySecret=master,bricks.capacity=2GiB");
   const machines = (await cluster.untilBricksAreUp()).map(({ machine }) => machine);
   assert.deepEqual(machines.sort(), ["storage-1", "storage-2", "storage-3"]);
 });
 
 step("100 claims at once are bound, and each volume names its claim and namespace", async (t) => {
-  const startedMs = performance.now();
-  await cluster.create(...claimNames.map((name) => claim(name, "1G")));
-  await until("all claims to be bound", waitMsMax, async () => {
-    const bound = (await cluster.kubectl("get", "pvc")).match(/ Bound /g);
-    return bound?.length === claimNames.length;
-  });
-  t.diagnostic(`all were bound after ${Math.round((performance.now() - startedMs) / 1000)} s`);
+  await bindAtOnce(
+    t,
+    claimNames.map((name) => claim(name, "1G")),
+  );
   const named = (await cluster.status()).volumes.map(
     ({ labels }) => `${labels?.["kubernetes/namespace"]}/${labels?.["kubernetes/claim"]}`,
   );
@@ -48,6 +49,28 @@ step("100 claims at once are bound, and each volume names its claim and namespac
 });
 
 step("deleting the claims deletes their volumes", () => deleteClaims(cluster));
+
+step("100 clones of one volume are bound on a cluster that is 70 % full", async (t) => {
+  await cluster.create(claim("golden", "4Gi"));
+  await cluster.untilObject("pvc/golden", "bound", ({ status }) => status.phase === "Bound");
+  const { volumes, space } = await cluster.status();
+  const { name, target, copies } = volumes[0]!;
+  await cluster.endisk("volume", "allow", name, "--no-auth");
+  const image = join(cluster.plane.folder, "golden.raw");
+  const fill = `
+    head -c ${Math.ceil((0.7 * space.capacityBytes) / copies / MiB)}M /dev/urandom >${image}
+    qemu-img convert -n -f raw -O raw ${image} iscsi://${cluster.storageNodes[0]!.address}/${target}/0`;
+  await outputOf(runProgram, ...cluster.onNetwork("sh", "-ec", fill), { timeoutMs: waitMsMax });
+  assert.ok((await cluster.status()).space.usedBytes >= 0.7 * space.capacityBytes);
+  const dataSource = { kind: "PersistentVolumeClaim", name: "golden" };
+  await bindAtOnce(
+    t,
+    claimNames.map((clone) => claim(clone, "4Gi", { dataSource })),
+  );
+  const clones = (await cluster.status()).volumes.filter(({ source }) => source?.volume === name);
+  assert.equal(clones.length, claimNames.length);
+  await deleteClaims(cluster);
+});
 
 step("the controller has stayed under 150 MiB, and its role has sufficed", async (t) => {
   await assertDriverMemory(t, "controller", cluster.storageNodes);
@@ -78,3 +101,13 @@ step("by the guide, a release without bricks uses that cluster as one outside", 
   assert.doesNotMatch(await cluster.kubectl("get", "daemonsets", inOutside), /brick/);
   await deleteClaims(cluster);
 });
+
+async function bindAtOnce(t: TestContext, claims: readonly object[]): Promise<void> {
+  const startedMs = performance.now();
+  await cluster.create(...claims);
+  await until("all claims to be bound", waitMsMax, async () => {
+    const bound = (await cluster.kubectl("get", "pvc")).match(/^claim-\d+ +Bound /gm);
+    return bound?.length === claims.length;
+  });
+  t.diagnostic(`all were bound after ${Math.round((performance.now() - startedMs) / 1000)} s`);
+}

@@ -80,6 +80,11 @@ export class Cluster {
     await this.#lab.close();
   }
 
+  /** The program and arguments that run a command of this machine on the nodes' network. */
+  onNetwork(program: string, ...args: string[]): [string, string[]] {
+    return this.#lab.onBridge(program, args);
+  }
+
   /** Runs `kubectl`, and returns its trimmed output. Throws if it fails. */
   kubectl(...args: string[]): Promise<string> {
     return this.plane.kubectl(args, { timeoutMs: waitMsMax });

@@ -39,6 +39,48 @@ export const csiMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/csi/claims.test.ts", [
     {
+      name: "csi: a claim is created without its schedule",
+      file: "control/api/volumes/volume-changes.ts",
+      text: 'if (why !== "")',
+      instead: "if (false)",
+      scenario: "a class gives no volume unless the schedules that it names would take effect",
+    },
+    {
+      name: "csi: a claim counts on a schedule that skips it",
+      file: "control/state/schedules/coverage.ts",
+      text: "!isEncrypted ||",
+      instead: "true ||",
+      scenario: "a class gives no volume unless the schedules that it names would take effect",
+    },
+    {
+      name: "csi: a claim is destroyed at once",
+      file: "tools/csi/controller/volumes.ts",
+      text: "unattended: true",
+      instead: "now: true",
+      scenario: "a deleted claim comes back with its data, and never beside a newer volume",
+    },
+    {
+      name: "csi: a claim gets a second volume",
+      file: "tools/endisk/commands/claim.ts",
+      text: "claimOf(other) === claimOf(volume)",
+      instead: "false",
+      scenario: "a deleted claim comes back with its data, and never beside a newer volume",
+    },
+    {
+      name: "csi: a claim gets the empty volume that replaced its own",
+      file: "tools/csi/claims/claim-choice.ts",
+      text: "recent.length > 1",
+      instead: "false",
+      scenario: "a deleted claim comes back with its data, and never beside a newer volume",
+    },
+    {
+      name: "csi: a claim is restored from another tenant's backup",
+      file: "tools/endisk/commands/claim.ts",
+      text: "volume.project === project &&",
+      instead: "",
+      scenario: "an empty cluster gets a namespace's newest backups, and none of other projects",
+    },
+    {
       name: "csi: a reinstalled node's older key keeps its grant",
       file: publishing,
       text: "fence(cluster, volume, olderKeys)",

@@ -30,7 +30,7 @@ try {
     const args = [verb, "-y", "-q", "-p", condaFolder, "-c", "conda-forge", ...condaPackages];
     execFileSync("micromamba", args, { stdio: "inherit" });
   }
-  if (chosen.some(({ name }) => name === "real" || name === "long") && storesMissing()) {
+  if (chosen.some(({ name }) => ["real", "long", "kubernetes"].includes(name)) && storesMissing()) {
     console.log("installing with micromamba: seaweedfs garage");
     installStores();
   }

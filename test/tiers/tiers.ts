@@ -208,6 +208,7 @@ export const tiers: readonly Tier[] = [
       e2fsprogs: "/usr/sbin/mkfs.ext4",
       openssl: "/usr/bin/openssl",
       runc: "/usr/sbin/runc",
+      socat: "/usr/bin/socat",
       curl: "/usr/bin/curl",
       "qemu-utils": "/usr/bin/qemu-io",
       "qemu-block-extra": `/usr/lib/${machine()}-linux-gnu/qemu/block-iscsi.so`,

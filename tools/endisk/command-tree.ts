@@ -19,6 +19,7 @@ import { addRebalance } from "./commands/bricks/rebalance.ts";
 import { addSetup } from "./commands/bricks/setup.ts";
 import { addUp } from "./commands/bricks/up.ts";
 import { addUpgrade } from "./commands/bricks/upgrade.ts";
+import { addClaim } from "./commands/claim.ts";
 import { addCluster } from "./commands/cluster.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addCsi } from "./commands/csi.ts";
@@ -74,6 +75,7 @@ function addAll(endisk: Command): void {
   addSnapshot(endisk);
   addAttach(endisk);
   addCsi(endisk);
+  addClaim(endisk);
   addHost(endisk);
   addDiscovery(endisk);
   addProject(endisk);

@@ -100,6 +100,8 @@ const standIns: Record<string, Record<string, StandIn>> = {
   "csi/controller/pod-failover-io.ts": { movePodsOffDeadNodes: recorded(nothing) },
   "csi/identity.ts": { identityOffer: passedOn },
   "controller/credentials-io.ts": { clusterAt: passedOn },
+  // No sample reply has a claim, so test/csi/claims.test.ts tries what these options select.
+  "commands/claim.ts": { choose: recorded(() => []) },
   "controller/controller.ts": { controllerOffers: passedOn },
   "node/node-state-io.ts": { openNode: passedOn },
   "node/node-plugin.ts": { startNodePlugin: passedOn },

@@ -12,6 +12,12 @@ import type { Owned } from "./projects.ts";
  * schedule with long retention does not lose that history to another with short retention.
  */
 
+/** A volume with such a label demands a schedule of that kind which selects it by that label. */
+export const scheduleKeys = {
+  snapshots: "schedule/snapshots",
+  backups: "schedule/backups",
+} as const;
+
 /** A volume must meet all conditions that are present. An empty selector matches all volumes. */
 export interface VolumeSelector extends Owned {
   /** Both are "KEY=VALUE", or "KEY" for any value. */

@@ -24,7 +24,7 @@ import { about, knownTime, listOf } from "../resources/fields.ts";
 import { selectorField, selectorIn } from "../snapshots/selectors.ts";
 import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
-import { protectionInput, uuidField } from "../volumes/volume-routes.ts";
+import { limitsField, protectionInput, uuidField } from "../volumes/volume-routes.ts";
 import {
   backupScheduleViews,
   cancelBackups,
@@ -229,7 +229,7 @@ export const backupRoutes = {
   "POST /v1/backups/{backup}/restore": route({
     summary: "Make a new volume from a backup; it can be used while it is being restored",
     role: "operator",
-    commands: ["backup restore"],
+    commands: ["backup restore", "claim restore"],
     input: chosen.extend({
       as: about(volumeName, "the name of the new volume"),
       project: about(projectName.nullish(), "absent: that of the backup; null: none"),
@@ -237,6 +237,7 @@ export const backupRoutes = {
       ...protectionInput,
       copies: about(protectionInput.copies, "absent: as its original, or 2 if that is gone"),
       encrypt: about(z.boolean().optional(), "absent: as its original, or else as the repository"),
+      limits: limitsField,
       force: about(z.boolean().default(false), "even if the data do not seem to fit"),
       uuid: uuidField,
     }),

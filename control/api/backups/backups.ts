@@ -12,6 +12,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { type RepositoryRecord, repositoryById } from "../../../brick/cluster/records/backups.ts";
+import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
 import { inheritedLabels, type Labels } from "../../../brick/cluster/records/labels.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
@@ -36,6 +37,7 @@ import { checkFit } from "../space/fit.ts";
 import { restoreNeed } from "../space/space-needs.ts";
 import {
   createVolume,
+  limitsAsked,
   madeBefore,
   type ProtectionRequest,
   protectionAskedFor,
@@ -173,6 +175,7 @@ interface RestoreRequest extends BackupChoice, ProtectionRequest {
   /** Begins even if the data do not seem to fit. */
   readonly force: boolean;
   readonly encrypt?: boolean | undefined;
+  readonly limits?: IoLimits | undefined;
   readonly as: string;
   readonly uuid?: string | undefined;
   /** Both are those of the backup if absent. A null project is none. */
@@ -181,7 +184,7 @@ interface RestoreRequest extends BackupChoice, ProtectionRequest {
 }
 
 export async function restoreBackup(admin: Admin, request: RestoreRequest) {
-  const { as: name, uuid = admin.newId(), copies, code, compress } = request;
+  const { as: name, uuid = admin.newId(), copies, code, compress, limits } = request;
   const asked = protectionAskedFor(request);
   const made = await madeBefore(
     admin,
@@ -192,6 +195,7 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
       ...(copies !== undefined && { copies }),
       ...(code !== undefined && { code: code === "off" ? undefined : code }),
       ...(compress !== undefined && { compress: compress || undefined }),
+      ...(limits && limitsAsked(limits)),
     },
   );
   // Refuse a retry whose source differs. The backup can be compared only until the restore ends.
@@ -227,7 +231,7 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
     ]);
   }
   const restore = { repository: repository.id, digest, backup, dataBytes };
-  const wanted = { name, uuid, sizeBytes, ...form, labels, restore };
+  const wanted = { name, uuid, sizeBytes, ...form, limits, labels, restore };
   if (request.project !== undefined || chosen.project === undefined) {
     return createVolume(admin, { ...wanted, project: request.project ?? undefined }, encrypt);
   }

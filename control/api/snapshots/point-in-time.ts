@@ -19,6 +19,7 @@ import {
   limitsAsked,
   madeBefore,
   protectionAskedFor,
+  requireSchedules,
   uuidTaken,
 } from "../volumes/volume-changes.ts";
 import { checkUse } from "../volumes/volume-use.ts";
@@ -87,7 +88,7 @@ function isPresent({ snapshot, at }: PointChoice): boolean {
 async function clonePast(admin: Admin, choice: PointChoice, command: CloneCommand) {
   const { source, point } = await chosenPoint(admin, choice);
   const from = { uuid: source.uuid, branch: point.branch, generation: point.generation };
-  await checkFormFits(admin, source, command);
+  await checkClone(admin, source, command);
   await admin.submit({ ...command, from });
   return point.takenMs;
 }
@@ -102,7 +103,7 @@ async function clonePresent(admin: Admin, choice: PointChoice, command: CloneCom
   if (volumeNamed(admin.state, command.name) !== undefined) {
     throw new Refusal("exists", `there is a volume ${command.name} already`);
   }
-  await checkFormFits(admin, admin.volume(uuid), command);
+  await checkClone(admin, admin.volume(uuid), command);
   const cut = admin.newId();
   const commit = (generation: number) => {
     const whole = admin.scoped({ ...command, cut, from: { uuid, branch, generation } });
@@ -112,6 +113,12 @@ async function clonePresent(admin: Admin, choice: PointChoice, command: CloneCom
   // During a resync, the clone of a secondary's volume gets its last consistent state.
   const state = admin.node.control.state();
   return snapshotById(state, mirrorOf(state, uuid)?.recovery ?? "")?.takenMs ?? admin.wallMs();
+}
+
+async function checkClone(admin: Admin, source: VolumeRecord, command: CloneCommand) {
+  await checkFormFits(admin, source, command);
+  const project = command.project === null ? undefined : (command.project ?? source.project);
+  await requireSchedules(admin, { ...command, project }, source.keyDomain !== undefined);
 }
 
 /** The settings that a request names, as a volume shows them. The others are the source's. */

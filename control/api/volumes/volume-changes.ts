@@ -7,6 +7,7 @@ import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
 import { mirrorObstacle } from "../../state/mirrors/mirror-rules.ts";
+import { missingSchedules } from "../../state/schedules/coverage.ts";
 import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
 import { encryptedNotCompressed } from "../../state/volumes/volume-commands.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -66,6 +67,23 @@ export async function createVolume(
   const expected = { sizeBytes, copies, code, compress: compress || undefined, project };
   const same = { ...expected, encrypted: encrypt, ...limitsAsked(wanted.limits) };
   return (await madeBefore(admin, { name, uuid, labels }, same)) ?? unwrap(made);
+}
+
+/** Refuses a new volume whose labels demand a schedule that it would not get. */
+export async function requireSchedules(
+  admin: Admin,
+  volume: Parameters<typeof missingSchedules>[1] & { readonly name: string },
+  isEncrypted: boolean,
+): Promise<void> {
+  // A project does not see the schedules of backups, and must not probe those of other projects.
+  const owned = { ...volume, project: admin.project ?? volume.project };
+  const missing = () => missingSchedules(admin.node.control.state(), owned, isEncrypted);
+  // A repeated request succeeds.
+  if (missing().length === 0 || volumeNamed(await admin.fresh(), volume.name)) return;
+  const why = missing()
+    .map(({ what, advice }) => `${what}; ${advice}`)
+    .join("; ");
+  if (why !== "") throw new Refusal("invalid", `cannot create volume ${volume.name}: ${why}`);
 }
 
 /** The limits as `madeBefore` compares them. */

@@ -29,7 +29,13 @@ import { changeIfItFits } from "../space/fit.ts";
 import { labelFilter, labelsField } from "./label-fields.ts";
 import { protections } from "./protections.ts";
 import { allowVolume, attachGrantOf, denyVolume } from "./volume-access.ts";
-import { createVolume, protectionAskedFor, renameVolume, resizeVolume } from "./volume-changes.ts";
+import {
+  createVolume,
+  protectionAskedFor,
+  renameVolume,
+  requireSchedules,
+  resizeVolume,
+} from "./volume-changes.ts";
 import { deleteVolume, destroyVolume, undeleteVolume } from "./volume-deletion.ts";
 
 const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volumeBytesMax}`);
@@ -73,7 +79,7 @@ export const volumeRoutes = {
     summary: "List the volumes",
     role: "viewer",
     forProjects: true,
-    commands: ["volume list"],
+    commands: ["volume list", "claim manifest"],
     input: z.object({ label: labelFilter, ...pageInput }),
     reply: listOf(volume),
     act: async (admin, input) => {
@@ -100,12 +106,13 @@ export const volumeRoutes = {
       uuid: uuidField,
     }),
     reply: volume,
-    act: (admin, input) => {
+    act: async (admin, input) => {
       const { name, sizeBytes, encrypt, uuid = admin.newId(), project = admin.project } = input;
       const { copies = copiesDefault, ...form } = protectionAskedFor(input);
       const access = { project, loopback: input.loopback };
       const notes = { limits: input.limits, labels: input.labels };
       const wanted = { name, sizeBytes, copies, ...form, uuid, ...access, ...notes };
+      await requireSchedules(admin, wanted, encrypt);
       return createVolume(admin, wanted, encrypt);
     },
   }),
@@ -276,7 +283,7 @@ export const volumeRoutes = {
     summary: "Restore a deleted volume by its name or UUID",
     role: "operator",
     forProjects: true,
-    commands: ["volume undelete"],
+    commands: ["volume undelete", "claim undelete"],
     input: z.object({
       volume: name,
       as: about(name.optional(), "a new name, if another volume has the old one"),

@@ -5,6 +5,7 @@ import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { counted, listText } from "../../state/counted-text.ts";
 import {
   exposureObstacle,
+  missingSchedules,
   selectedVolumes,
   selectorSchedulesOf,
 } from "../../state/schedules/coverage.ts";
@@ -33,6 +34,7 @@ export function backupProblems(facts: HealthInput): Finding[] {
     ...damagedRestores(facts),
     ...givenUp(facts),
     ...skippedVolumes(facts),
+    ...unscheduledVolumes(facts),
     ...old,
     ...forgottenVolumes(facts),
     ...damagedBackups(facts),
@@ -133,6 +135,31 @@ function givenUp({ state }: HealthInput): Finding[] {
       because: [`loss in ${uuid}`],
     };
   });
+}
+
+/** One finding for all, because tenants can invent any number of labels. */
+function unscheduledVolumes({ state }: HealthInput): Finding[] {
+  const all = selectedVolumes(state, {}).flatMap((volume) =>
+    missingSchedules(state, volume, volume.keyDomain !== undefined).map((it) => ({
+      ...it,
+      volume,
+    })),
+  );
+  const [first, ...others] = Map.groupBy(all, ({ what }) => what).values();
+  if (first === undefined) return [];
+  const { what, advice } = first[0]!;
+  const uuids = first.map(({ volume }) => volume.uuid);
+  const more = others.length > 0 ? ` (and ${counted(others.length, "more label")})` : "";
+  return [
+    {
+      code: "schedule_missing",
+      subject: "cluster",
+      what: `${what} of ${volumesText(state, uuids)}${more}`,
+      sinceMs: 0,
+      doing: "new volumes with that label are refused",
+      advice: `${advice}, or remove the label`,
+    },
+  ];
 }
 
 function skippedVolumes({ state }: HealthInput): Finding[] {

@@ -8,9 +8,11 @@ import type { KeepRule } from "../../../brick/cluster/records/keep-rule.ts";
 import {
   matchesSelector,
   type SelectorSchedule,
+  scheduleKeys,
   type VolumeSelector,
 } from "../../../brick/cluster/records/selectors.ts";
 import { isTransferName } from "../../../brick/cluster/transfer-names.ts";
+import { printable } from "../../../brick/printable.ts";
 
 /** Which schedules cover which volumes. See brick/cluster/records/selectors.ts. */
 
@@ -33,6 +35,33 @@ export function schedulesCovering(state: ClusterState, volume: VolumeRecord): Co
     snapshots: [...state.schedules.filter(isNamed), ...selecting.filter(({ backup }) => !backup)],
     backups: [...state.backupSchedules.filter(isNamed), ...backups],
   };
+}
+
+/** What the volume's labels demand and no schedule provides. The texts name no repository. */
+export function missingSchedules(
+  state: ClusterState,
+  volume: Parameters<typeof matchesSelector>[0],
+  isEncrypted: boolean,
+) {
+  return Object.entries(scheduleKeys).flatMap(([kind, key]) => {
+    if (volume.labels?.[key] === undefined) return [];
+    const [label, isBackup] = [`${key}=${volume.labels[key]}`, kind === "backups"];
+    const isMet = selectorSchedulesOf(state)
+      .filter(({ selector }) => selector.label === label && matchesSelector(volume, selector))
+      .filter(({ backup }) => (backup !== undefined) === isBackup)
+      .some(
+        ({ backup }) =>
+          !backup || !isEncrypted || repositoryById(state, backup.repository)!.isEncrypted,
+      );
+    if (isMet) return [];
+    // A tenant chooses the label, and an admin may paste the advice into a shell.
+    const safe = /^[\w./=-]+$/.test(label) ? label : "LABEL";
+    const place = isBackup && isEncrypted ? " to an encrypted repository" : "";
+    return {
+      what: `no schedule of ${kind}${place} selects the label ${printable(label)}`,
+      advice: `add one with \`endisk ${isBackup ? "backup" : "snapshot"} schedule --label ${safe} --keep RULE\``,
+    };
+  });
 }
 
 export function selectorSchedulesOf({ selectorSchedules = [] }: ClusterState) {

@@ -25,7 +25,8 @@ export async function runProvisioner(sidecar: Sidecar): Promise<void> {
 
   reconcile(sidecar, volumes, async (volume) => {
     const { spec, status, metadata } = volume;
-    if (spec.csi?.driver !== driver || !metadata.finalizers?.includes(finalizer)) return;
+    if (metadata.annotations?.["pv.kubernetes.io/provisioned-by"] !== driver) return;
+    if (metadata.deletionTimestamp && !metadata.finalizers?.includes(finalizer)) return;
     if (status.phase !== "Released" || spec.persistentVolumeReclaimPolicy !== "Delete") return;
     const isAttached = [...attachments.values()].some(
       (attachment) => attachment.spec.source.persistentVolumeName === metadata.name,

@@ -1,11 +1,11 @@
 import { volumeBytesMax, volumeBytesStep } from "../../../brick/sizes.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { conditionTexts } from "../../../control/api/resources/volume-condition.ts";
+import { classIn, protectionOf } from "../claims/parameters.ts";
 import { CsiError, quoted, required } from "../csi-error.ts";
 import type { ControllerRequest } from "../specification.ts";
 import { useOrWhyNot } from "../volume-use.ts";
 import { type Cluster, isEndId, requireVolume, unwrap, unwrapFound } from "./cluster.ts";
-import { classIn, protectionOf } from "./parameters.ts";
 import { publishedNodeIds } from "./publishing.ts";
 import { csiSnapshotOf, findMember, membersOf } from "./snapshots.ts";
 import { csiVolumeOf } from "./volumes.ts";

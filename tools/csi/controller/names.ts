@@ -13,8 +13,6 @@ export const labelKeys = {
   source: "csi/source",
   /** Marks a snapshot that was made as a group, even if of one volume. */
   group: "csi/group",
-  claim: "kubernetes/claim",
-  namespace: "kubernetes/namespace",
 } as const;
 
 const nameBytesMax = 128;

@@ -1,11 +1,11 @@
 import type { Snapshot } from "../../../control/api/resources/snapshot-resources.ts";
 import { snapshotVolumesMax } from "../../../control/state/snapshots/snapshot-schema.ts";
+import { refuseUnknown } from "../claims/parameters.ts";
 import { CsiError, quoted, required } from "../csi-error.ts";
 import { hashOf } from "../request-hash.ts";
 import type { ControllerRequest, GroupRequest } from "../specification.ts";
 import { type Cluster, errorOf, isEndId, requireVolume, unwrapFound } from "./cluster.ts";
 import { labelKeys, namingOf } from "./names.ts";
-import { refuseUnknown } from "./parameters.ts";
 
 /**
  * An END snapshot has one or more volumes, and a CSI snapshot has exactly one. So the id of a CSI

@@ -1,5 +1,14 @@
+import { scheduleKeys } from "../../../brick/cluster/records/selectors.ts";
 import { GiB, volumeBytesStep } from "../../../brick/sizes.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
+import { claimLabels } from "../claims/claim-labels.ts";
+import {
+  classIn,
+  isWithin,
+  settingsOf,
+  sizeWithin,
+  type VolumeClass,
+} from "../claims/parameters.ts";
 import { CsiError, quoted, required } from "../csi-error.ts";
 import { hashOf } from "../request-hash.ts";
 import type { ControllerRequest } from "../specification.ts";
@@ -13,14 +22,6 @@ import {
   unwrapFound,
 } from "./cluster.ts";
 import { labelKeys, namingOf } from "./names.ts";
-import {
-  claimLabels,
-  classIn,
-  isWithin,
-  protectionOf,
-  sizeWithin,
-  type VolumeClass,
-} from "./parameters.ts";
 import { holderText } from "./publishing.ts";
 import { findMember } from "./snapshots.ts";
 
@@ -51,32 +52,21 @@ export async function createVolume(cluster: Cluster, request: ControllerRequest<
   // This comes first, because the source of an earlier call may be gone by now.
   const known = await madeBefore();
   if (known !== null) return { volume: csiVolumeOf(known) };
-  const { compress, encrypt, iops, bandwidth } = volumeClass;
+  const source = sourceId === null ? null : await cloneSource(cluster, request, volumeClass);
+  const encrypt = source?.isEncrypted ?? volumeClass.encrypt ?? false;
   const fields = {
-    // A clone would otherwise inherit these from its source.
-    ...protectionOf(volumeClass),
-    compress: compress ?? false,
-    limits: { iops: iops ?? 0, bytesPerSecond: bandwidth ?? 0 },
+    ...settingsOf(volumeClass),
     loopback: false,
     labels: {
       ...labels,
-      ...claimLabels(request.parameters),
+      ...claimLabels(request, { ...volumeClass, encrypt }),
       [labelKeys.request]: requestHash,
       ...(sourceId !== null && { [labelKeys.source]: sourceId }),
     },
   } as const;
-  const made = await (sourceId === null
-    ? cluster.api("POST /v1/volumes", {
-        ...fields,
-        name,
-        sizeBytes: emptyBytes,
-        encrypt: !!encrypt,
-      })
-    : cluster.api("POST /v1/volumes/{name}/clone", {
-        ...fields,
-        ...(await cloneFields(cluster, request, volumeClass)),
-        as: name,
-      }));
+  const made = await (source === null
+    ? cluster.api("POST /v1/volumes", { ...fields, name, sizeBytes: emptyBytes, encrypt })
+    : cluster.api("POST /v1/volumes/{name}/clone", { ...fields, ...source.fields, as: name }));
   if (made.ok) {
     return { volume: csiVolumeOf("volume" in made.value ? made.value.volume : made.value) };
   }
@@ -115,7 +105,7 @@ function requireCompatible(
   throw new CsiError("ALREADY_EXISTS", message);
 }
 
-async function cloneFields(
+async function cloneSource(
   cluster: Cluster,
   { volumeContentSource, capacityRange }: ControllerRequest<"CreateVolume">,
   { encrypt }: VolumeClass,
@@ -134,7 +124,8 @@ async function cloneFields(
     bytesMin: source.sizeBytes,
     defaultBytes: source.sizeBytes,
   });
-  return { name: source.uuid, snapshot: member?.snapshot.id, sizeBytes };
+  const fields = { name: source.uuid, snapshot: member?.snapshot.id, sizeBytes };
+  return { fields, isEncrypted: source.encrypted };
 }
 
 export function csiVolumeOf({ uuid, sizeBytes, labels }: Volume) {
@@ -206,7 +197,7 @@ export async function validateCapabilities(
   return message === "" ? { confirmed: { volumeCapabilities, parameters } } : { message };
 }
 
-function classOf({ copies, code, compress, encrypted, limits }: Volume): VolumeClass {
+function classOf({ copies, code, compress, encrypted, limits, labels }: Volume) {
   return {
     copies,
     code: code ?? "off",
@@ -214,5 +205,7 @@ function classOf({ copies, code, compress, encrypted, limits }: Volume): VolumeC
     encrypt: encrypted,
     iops: limits?.iops ?? 0,
     bandwidth: limits?.bytesPerSecond ?? 0,
+    snapshots: labels?.[scheduleKeys.snapshots] ?? null,
+    backups: labels?.[scheduleKeys.backups] ?? null,
   };
 }

@@ -1,10 +1,10 @@
 import { parseRecoveryFile, recoveryKeyIn } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
-import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { NewFile } from "../../linux/held-name-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
+import { readSecrets } from "./store-secrets-io.ts";
 
 /** Reads and writes recovery files. They must be readable by their owner only. */
 
@@ -20,9 +20,7 @@ export function accessBy(
   if (keyFile === undefined) {
     throw new UsageError("--recovery-file is missing: its key proves what is in the repository");
   }
-  const text = readKeyFile("--recovery-file", keyFile);
-  const identity = keyIn("--recovery-file", keyFile, text);
-  const recoveryFile = parseRecoveryFile(text);
+  const { identity, recoveryFile } = readRecoveryFile(keyFile);
   if (recoveryFile !== null) return { ...recoveryFile, address: address ?? recoveryFile.address };
   if (address === null) {
     throw new UsageError(
@@ -33,20 +31,16 @@ export function accessBy(
   return { address, ...none, identity, isEncrypted: true };
 }
 
-export function recoveryKeyFile(option: string, path: string): string {
-  return keyIn(option, path, readKeyFile(option, path));
+/** `recoveryFile` is null if the file has only the key. */
+export function readRecoveryFile(path: string) {
+  const text = readSecrets("--recovery-file", path);
+  return { identity: keyIn("--recovery-file", path, text), recoveryFile: parseRecoveryFile(text) };
 }
 
 function keyIn(option: string, path: string, text: string): string {
   const key = recoveryKeyIn(text);
   if (key !== null) return key;
   throw new UsageError(`${option} ${path} has no recovery key: AGE-SECRET-KEY-1 and 58 characters`);
-}
-
-function readKeyFile(option: string, path: string): string {
-  const text = readPrivateFile(path);
-  if (text === null) throw new UsageError(`${option} ${path} does not exist`);
-  return text;
 }
 
 /** An empty file, created in advance, to which a recovery file will be written. */

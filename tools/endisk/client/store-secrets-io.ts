@@ -36,14 +36,15 @@ export function dependsOnOneServer(accessTokens: string): boolean {
 export function readSecretLine(option: string, path: string): string {
   // A secret that was given in the place of its file must not be repeated in an error.
   if (path.includes("://")) throw new UsageError(`${option} takes a file that holds the URL`);
-  const text = path === "-" ? readFileSync(0, "utf8") : readSecrets(option, path);
+  const text = readSecrets(option, path);
   const line = text.replace(/[\r\n]+$/, "");
   if (/^.+$/.test(line)) return line;
   throw new UsageError(`${option} ${path} must have exactly one line`);
 }
 
-function readSecrets(option: string, path: string): string {
-  const text = readPrivateFile(path);
+/** The path "-" is standard input, which is the way into a container. */
+export function readSecrets(option: string, path: string): string {
+  const text = path === "-" ? readFileSync(0, "utf8") : readPrivateFile(path);
   if (text === null) throw new UsageError(`${option} ${path} does not exist`);
   return text;
 }

@@ -27,7 +27,7 @@ const endpointSchema = z
     `is too long: a socket's path has at most ${socketPathBytesMax} bytes`,
   );
 
-const driverNameSchema = z
+export const driverNameSchema = z
   .string()
   .regex(
     /^[a-z0-9](?:[a-z0-9.-]{0,61}[a-z0-9])?$/,
@@ -112,9 +112,20 @@ function addNode(csi: Command): void {
 }
 
 function withDriverOptions(command: Command): Command {
-  return command
-    .option("--endpoint <URL>", "socket to listen on, as in unix:///csi/csi.sock (required)")
-    .option("--driver-name <NAME>", "the provisioner that StorageClasses name", "csi.endisk.io");
+  return withDriverName(
+    command.option(
+      "--endpoint <URL>",
+      "socket to listen on, as in unix:///csi/csi.sock (required)",
+    ),
+  );
+}
+
+export function withDriverName(command: Command): Command {
+  return command.option(
+    "--driver-name <NAME>",
+    "the provisioner that StorageClasses name",
+    "csi.endisk.io",
+  );
 }
 
 function log(line: string): void {

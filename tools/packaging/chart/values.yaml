@@ -177,6 +177,7 @@ storageClasses:
     fsType: ext4
     mountOptions: []
     # copies, code, compress, encrypt, iops and bandwidth. Without any, a volume has two copies.
+    # snapshots and backups each name a schedule: see docs/guides/kubernetes-backups.md.
     parameters: {}
 
 # The name of the VolumeSnapshotClass and the VolumeGroupSnapshotClass; empty: make none.

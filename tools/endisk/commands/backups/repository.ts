@@ -14,7 +14,7 @@ import {
 import { recoveryKey } from "../../../../control/state/values.ts";
 import { exitCode } from "../../../exit-codes.ts";
 import { askLine } from "../../client/ask-line-io.ts";
-import { NewRecoveryFile, recoveryKeyFile } from "../../client/recovery-file-io.ts";
+import { NewRecoveryFile, readRecoveryFile } from "../../client/recovery-file-io.ts";
 import {
   dependsOnOneServer,
   readAccessTokens,
@@ -53,13 +53,16 @@ Examples:
   endisk repository create offsite --at s3://backup/end --endpoint https://s3.example.org \\
     --credentials-file s3.txt --rate 20MiB
   endisk repository create partners --access-tokens tokens.txt
+  endisk repository create offsite --recovery-file recovery.txt
 
 The folder or prefix must be empty. For virtual-hosted buckets, write --endpoint as in
 https://{bucket}.s3.example.org. Bricks use HTTPS_PROXY and NO_PROXY from their environment.
 
 The credentials file has two lines, the access key ID and the secret access key, or the form of
 ~/.aws/credentials. Access tokens come from \`endisk backup-server open\`, one a line. Only you may
-be able to read these files (mode 0600).
+be able to read these files (mode 0600). Give - to read one of them from standard input.
+
+The recovery file of an existing repository is enough: it has the address and the credentials.
 
 The command prints a recovery file, once. Keep it outside the cluster, then type its key into
 \`endisk repository confirm\`.`;
@@ -153,15 +156,18 @@ function addCreate(repository: Command): void {
 async function create(given: string, options: CreateOptions): Promise<void> {
   const name = parseOption("NAME", given, repositoryName);
   const { recoveryFile: path } = options;
-  const isKnown = path !== undefined && existsSync(path);
+  const isKnown = path !== undefined && (path === "-" || existsSync(path));
+  const known = isKnown ? readRecoveryFile(path) : null;
+  const saved =
+    (options.at ?? options.accessTokens ?? options.code) === undefined ? known?.recoveryFile : null;
+  const { address, accessKeyId, secretAccessKey } = saved ?? placeOf(name, options);
   const asked = {
-    name,
-    ...placeOf(name, options),
-    endpoint: parseOptional("--endpoint", options.endpoint, storeEndpoint) ?? "",
-    region: parseOptional("--region", options.region, storeRegion) ?? "",
-    ca: options.caFile === undefined ? "" : readCa(options.caFile),
+    ...{ name, address, accessKeyId, secretAccessKey },
+    endpoint: parseOptional("--endpoint", options.endpoint, storeEndpoint) ?? saved?.endpoint ?? "",
+    region: parseOptional("--region", options.region, storeRegion) ?? saved?.region ?? "",
+    ca: options.caFile === undefined ? (saved?.ca ?? "") : readCa(options.caFile),
     encrypt: options.encrypt,
-    key: isKnown ? recoveryKeyFile("--recovery-file", path) : undefined,
+    key: known?.identity,
     bytesPerSecondMax:
       parseOptional("--rate", options.rate, rateSchema.pipe(backupRate)) ?? undefined,
     brick: parseOptional("--brick", options.brick, brickNumberSchema) ?? undefined,
@@ -178,6 +184,10 @@ async function create(given: string, options: CreateOptions): Promise<void> {
     );
   }
   const { repository, recoveryFile } = made;
+  if (saved && (options.endpoint ?? options.region ?? options.caFile) === undefined) {
+    const text = `repository ${name} is at ${repository.address}; its recovery file stays valid`;
+    return print(options, { repository }, () => text);
+  }
   const isKept = file?.write(recoveryFile) === true;
   const confirm = `Then type its key into \`endisk repository confirm ${name}\`.`;
   const lines = [

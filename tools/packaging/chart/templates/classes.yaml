@@ -32,6 +32,9 @@ mountOptions: {{ toJson . }}
 {{- end }}
 parameters:
   csi.storage.k8s.io/fstype: {{ .fsType | default "ext4" }}
+  # The driver notes these on each volume, so that `endisk claim` can write its manifests again.
+  className: {{ quote .name }}
+  reclaimPolicy: {{ .reclaimPolicy | default "Delete" }}
   {{- range $name, $value := .parameters }}
   {{- /* `quote` would write a million as 1e+06. */}}
   {{ $name }}: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}

@@ -9,7 +9,6 @@ import {
 } from "../../endisk/command-line/options.ts";
 import { CsiError, quoted } from "../csi-error.ts";
 import type { CapacityRange } from "../specification.ts";
-import { labelKeys } from "./names.ts";
 
 /** Checks what a StorageClass and a claim ask for, by the rules of the command line. */
 
@@ -19,6 +18,13 @@ const flag = z
   .enum(["true", "false"], { error: 'must be "true" or "false"' })
   .transform((text) => text === "true");
 
+export const objectName = z
+  .string()
+  .regex(
+    /^[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?$/,
+    "is not a name: 1 to 253 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit",
+  );
+
 const classSchemas = {
   copies: copiesSchema,
   code: codeSetting,
@@ -26,6 +32,12 @@ const classSchemas = {
   encrypt: flag,
   iops: iopsLimitSchema,
   bandwidth: bandwidthLimitSchema,
+  // These name schedules, whose retention can change. The parameters of a class cannot.
+  snapshots: objectName,
+  backups: objectName,
+  // CSI tells a driver neither of these, so a class repeats them for `endisk claim`.
+  className: objectName,
+  reclaimPolicy: z.enum(["Delete", "Retain"], { error: "must be Delete or Retain" }),
 };
 
 /** Null where the StorageClass says nothing. */
@@ -34,7 +46,7 @@ export type VolumeClass = {
 };
 
 /** Kubernetes adds parameters with this prefix, and reads others itself. */
-const kubernetesPrefix = "csi.storage.k8s.io/";
+export const kubernetesPrefix = "csi.storage.k8s.io/";
 
 export function classIn(parameters: Parameters): VolumeClass {
   refuseUnknown(parameters, Object.keys(classSchemas));
@@ -51,6 +63,13 @@ export function protectionOf({ copies, code }: VolumeClass) {
   return { copies: copies ?? copiesDefault, code: "off" } as const;
 }
 
+/** All are given, because a clone or restored volume would inherit the rest from its source. */
+export function settingsOf(volumeClass: VolumeClass) {
+  const { compress, iops, bandwidth } = volumeClass;
+  const limits = { iops: iops ?? 0, bytesPerSecond: bandwidth ?? 0 };
+  return { ...protectionOf(volumeClass), compress: compress ?? false, limits };
+}
+
 /** A misspelt `encrypt` must not give an unencrypted volume. */
 export function refuseUnknown(parameters: Parameters, known: readonly string[]): void {
   const unknown = Object.keys(parameters).find(
@@ -60,13 +79,6 @@ export function refuseUnknown(parameters: Parameters, known: readonly string[]):
   const advice =
     known.length === 0 ? "there are none" : `use ${known.join(", ")} or ${kubernetesPrefix}fstype`;
   throw new CsiError("INVALID_ARGUMENT", `parameter ${quoted(unknown)} is unknown; ${advice}`);
-}
-
-/** The labels that name a claim, from what the provisioner adds with --extra-create-metadata. */
-export function claimLabels(parameters: Parameters): Record<string, string> {
-  const claim = parameters[`${kubernetesPrefix}pvc/name`];
-  const namespace = parameters[`${kubernetesPrefix}pvc/namespace`];
-  return claim && namespace ? { [labelKeys.claim]: claim, [labelKeys.namespace]: namespace } : {};
 }
 
 interface SizeRule {

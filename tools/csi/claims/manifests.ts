@@ -1,0 +1,37 @@
+import { MiB } from "../../../brick/sizes.ts";
+import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
+import type { Claim } from "./claim-labels.ts";
+
+/** A PersistentVolume and its claim. Each names the other, so neither can bind to a third. */
+export function manifestsOf(volume: Volume, claim: Claim, driver: string): object[] {
+  const { namespace, name, format, accessModes, mountOptions, volumeClass } = claim;
+  const size = { storage: `${volume.sizeBytes / MiB}Mi` };
+  const common = {
+    accessModes,
+    volumeMode: format === "block" ? "Block" : "Filesystem",
+    storageClassName: volumeClass.className,
+  };
+  // The provisioner deletes only the volumes that have this annotation.
+  const annotations = { "pv.kubernetes.io/provisioned-by": driver };
+  return [
+    {
+      apiVersion: "v1",
+      kind: "PersistentVolume",
+      metadata: { name: volume.name, annotations },
+      spec: {
+        ...common,
+        capacity: size,
+        claimRef: { namespace, name },
+        mountOptions,
+        persistentVolumeReclaimPolicy: volumeClass.reclaimPolicy ?? "Retain",
+        csi: { driver, volumeHandle: volume.uuid, ...(format !== "block" && { fsType: format }) },
+      },
+    },
+    {
+      apiVersion: "v1",
+      kind: "PersistentVolumeClaim",
+      metadata: { namespace, name },
+      spec: { ...common, volumeName: volume.name, resources: { requests: size } },
+    },
+  ];
+}
