@@ -216,3 +216,17 @@ test("an empty cluster gets a namespace's newest backups, and none of other proj
   await endisk(`claim restore shop --cluster ${(await next.bricks.status()).clusterId}`, next);
   assert.equal(await readThere(), "new");
 });
+
+test("other calls overtake the waiting clones of one volume", async () => {
+  const volumeId = await csi.create("golden");
+  let madeCount = 0;
+  const clones = Array.from({ length: 40 }, async (_, at) => {
+    await csi.create(`clone-${at}`, fromVolume(volumeId));
+    madeCount += 1;
+  });
+  await Promise.race(clones);
+  await csi.calls.ControllerGetVolume({ volumeId });
+  const madeBefore = madeCount;
+  await Promise.all(clones);
+  assert.ok(madeBefore < clones.length / 2, `it waited for ${madeBefore} clones`);
+});

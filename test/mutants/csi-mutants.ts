@@ -39,6 +39,13 @@ export const csiMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/csi/claims.test.ts", [
     {
+      name: "csi: the clones of one volume hold up all other calls",
+      file: volumes,
+      text: "KeyedTurns(3)",
+      instead: "KeyedTurns(1000)",
+      scenario: "other calls overtake the waiting clones of one volume",
+    },
+    {
       name: "csi: a claim is created without its schedule",
       file: "control/api/volumes/volume-changes.ts",
       text: 'if (why !== "")',

@@ -1,4 +1,5 @@
 import { scheduleKeys } from "../../../brick/cluster/records/selectors.ts";
+import { KeyedTurns } from "../../../brick/platform/keyed-turns.ts";
 import { GiB, volumeBytesStep } from "../../../brick/sizes.ts";
 import type { Volume } from "../../../control/api/resources/cluster-resources.ts";
 import { claimLabels } from "../claims/claim-labels.ts";
@@ -32,6 +33,11 @@ import { findMember } from "./snapshots.ts";
  */
 
 const defaultBytes = 1 * GiB;
+/**
+ * The cluster clones a volume once at a time. Further calls would only compete for it, and take all
+ * places of the API client: another claim then waited 10 s behind 100 clones.
+ */
+const cloneTurns = new KeyedTurns(3);
 
 export async function createVolume(cluster: Cluster, request: ControllerRequest<"CreateVolume">) {
   const { name, labels } = namingOf(cluster.project, request.name);
@@ -66,7 +72,9 @@ export async function createVolume(cluster: Cluster, request: ControllerRequest<
   } as const;
   const made = await (source === null
     ? cluster.api("POST /v1/volumes", { ...fields, name, sizeBytes: emptyBytes, encrypt })
-    : cluster.api("POST /v1/volumes/{name}/clone", { ...fields, ...source.fields, as: name }));
+    : cloneTurns.run(sourceId!, () =>
+        cluster.api("POST /v1/volumes/{name}/clone", { ...fields, ...source.fields, as: name }),
+      ));
   if (made.ok) {
     return { volume: csiVolumeOf("volume" in made.value ? made.value.volume : made.value) };
   }
