@@ -2,10 +2,12 @@ import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { recoveryKeyIn } from "../../brick/backup/recovery-file.ts";
 import { GiB, MiB } from "../../brick/sizes.ts";
 import { assertFails, capability } from "../../tools/csi/testing/csi-client-io.ts";
 import { runProgram } from "../../tools/linux/run-program-io.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 import { hangMsMax } from "../harness/wait-io.ts";
 import { type Controller, CsiCluster, fromSnapshot, fromVolume, range } from "./csi-cluster-io.ts";
 import { ScriptedNode } from "./scripted-node.ts";
@@ -149,6 +151,9 @@ test("a volume made by hand gets manifests, unless a label is missing or malform
 
 test("an empty cluster gets a namespace's newest backups, and none of other projects", async (t) => {
   const recoveryFile = await addRepository("offsite", true);
+  const late = `sleep 2; echo ${recoveryKeyIn(recoveryFile)}`;
+  const confirm = `${endiskPath} repository confirm offsite --data ${cluster.bricks.data}`;
+  assert.match((await runTool("sh", ["-c", `(${late}) | ${confirm}`])).output, /is right/);
   const schedule = "backup schedule --to offsite --label schedule/backups=b --keep daily=1";
   await endisk(schedule);
   const mount = { fsType: "xfs", mountFlags: ["noatime"] };

@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import type { BackupStatus } from "../../control/api/resources/backup-resources.ts";
-import { outputOf, runProgram } from "../../tools/linux/run-program-io.ts";
-import { startSeaweed, storeKey } from "../harness/object-stores-io.ts";
+import { runProgram } from "../../tools/linux/run-program-io.ts";
+import { startGarage, storeKey } from "../harness/object-stores-io.ts";
 import { root } from "../tiers/tiers.ts";
 import { Cluster, waitMsMax } from "./cluster-io.ts";
 import { until } from "./control-plane-io.ts";
@@ -20,7 +20,7 @@ import { assertDriverRanClean, claim, installChart } from "./story-io.ts";
 
 const guide = readFileSync(join(root, "docs/guides/kubernetes-backups.md"), "utf8");
 const folder = mkdtempSync(join(tmpdir(), "endisk-disaster-"));
-const store = await startSeaweed();
+const store = await startGarage();
 /** A lab's network has no way out, so it reaches the store through a Unix socket. */
 const socket = join(folder, "store.sock");
 const relay = spawn("socat", [`UNIX-LISTEN:${socket},fork`, `TCP:${new URL(store.endpoint).host}`]);
@@ -115,7 +115,10 @@ function blockAfter(heading: string, language: string): string {
 async function follow({ plane }: Cluster, heading: string): Promise<void> {
   const commands = blockAfter(heading, "sh")
     .replace("s3://backup/", "s3://plain/")
-    .replace("https://s3.example.org", "http://10.0.0.254:9000");
+    .replace("https://s3.example.org", `http://10.0.0.254:9000 --region ${store.region}`);
   const script = `cd ${folder}; PATH=${plane.binFolder}:$PATH; ${blockAfter("Protect", "sh")}${commands}`;
-  await outputOf(runProgram, "bash", ["-eo", "pipefail", "-c", script], { timeoutMs: waitMsMax });
+  const { exit, stderr } = await runProgram("bash", ["-eo", "pipefail", "-c", script], {
+    timeoutMs: waitMsMax,
+  });
+  assert.equal(exit, 0, stderr);
 }

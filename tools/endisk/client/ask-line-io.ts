@@ -1,4 +1,5 @@
 import { readSync } from "node:fs";
+import { isatty } from "node:tty";
 
 const lineBytesMax = 4096;
 
@@ -7,7 +8,8 @@ const lineBytesMax = 4096;
  * because every process on the machine can see a command's arguments.
  */
 export function askLine(question: string): string {
-  if (process.stdin.isTTY) process.stderr.write(question);
+  // `process.stdin` would make a pipe non-blocking, and a line that comes late an error.
+  if (isatty(0)) process.stderr.write(question);
   const bytes = Buffer.alloc(lineBytesMax);
   let length = 0;
   while (length < bytes.length && !bytes.subarray(0, length).includes("\n")) {
