@@ -1,7 +1,7 @@
 import { blake3 } from "../blake3.ts";
 
 /** NAA type 6 ("registered extended"), then an unassigned IEEE company id, since END has none. */
-const prefix = "602454e";
+export const wwnPrefix = "602454e";
 
 /**
  * The worldwide name of a new volume, as 32 hex digits (SPC-4 §7.8.6.6.5). Hosts join disks with
@@ -11,5 +11,5 @@ const prefix = "602454e";
  */
 export function newWwn(clusterId: string, uuid: string, branch: number): string {
   const hash = blake3(Buffer.from(`endisk wwn 1 ${clusterId} ${uuid} ${branch}`));
-  return (prefix + hash.toString("hex")).slice(0, 32);
+  return (wwnPrefix + hash.toString("hex")).slice(0, 32);
 }

@@ -69,6 +69,13 @@ test("the node plugin has no Secret and no token, and follows the kubelet's fold
   assert.doesNotMatch(text, /secret|\/var\/lib\/kubelet/i);
 });
 
+test("the node plugin trims daily, unless the values say otherwise", () => {
+  assert.match(part(bricks, "node"), /\n +- --trim-every=1d\n/);
+  const withPeriod = (period: string) => part(`${bricks},node.trimEvery=${period}`, "node");
+  for (const period of ["off", "false"]) assert.match(withPeriod(period), /--trim-every=off\n/);
+  assert.throws(() => withPeriod("daily"), /node\/trimEvery/);
+});
+
 test("snapshots and group snapshots follow their CRDs, unless the values decide", () => {
   const found = (...apis: string[]) =>
     ["csi-snapshotter", "VolumeSnapshotClass", "CSIVolumeGroupSnapshot", "GroupSnapshotClass"].map(

@@ -16,7 +16,8 @@ import { createRequire, syncBuiltinESMExports } from "node:module";
  */
 
 /** These change nothing, so a kill after them leaves what one after the step before has left. */
-const onlyReads = /^(?:blkid|od|sg_|dd if=|dmsetup info)|--version| show |-m iface -I \S+$/;
+const onlyReads =
+  /^(?:blkid|od|sg_|dd if=|dmsetup info|dumpe2fs|modprobe|udevadm settle|multipath -[dt])|--version| show |-m iface -I \S+$/;
 
 /** @param {string} path */
 const linesOf = (path) => fs.readFileSync(path, "utf8").split("\n");
@@ -80,6 +81,7 @@ syncBuiltinESMExports();
 const launcher = `file://${process.argv[1]}`;
 for (const name of [
   ...["../csi/node/node-plugin", "../csi/node/registration-io", "../csi/identity", "commands/csi"],
+  "../csi/node/node-host-io",
   ...["command-line/root-command", "command-line/variables", "runtime/memory-settings"],
 ]) {
   await import(new URL(`${name}.js`, launcher).href);

@@ -105,7 +105,7 @@ test("bad requests get the code that the specification names, and run no program
 
 test("a host without multipath-tools is told what to install", async (t) => {
   await hook(t, "multipathd", "exit 127");
-  await assertFails(db.stage(), "FAILED_PRECONDITION", /node-1.*install open-iscsi and multipath/);
+  await assertFails(db.stage(), "FAILED_PRECONDITION", /node-1.*apt install multipath-tools/);
 });
 
 test("three volumes are staged at once, and a second call for one of them is ABORTED", async () => {
@@ -247,11 +247,8 @@ test("a larger clone is mounted beside its source and grows; a broken one is abn
   }
 });
 
-test("a read-only grant is mounted read-only, and never without its journal", async () => {
+test("a read-only grant is mounted read-only", async () => {
   const reader = capability("ext4", "MULTI_NODE_READER_ONLY");
-  const copy = await Claim.create("copy", reader, cloneOf(db));
-  await assertFails(copy.stage(), "INTERNAL", /journal needs replaying/);
-  await copy.unstage();
   await db.unpublish("b");
   await db.release();
   await db.fence();

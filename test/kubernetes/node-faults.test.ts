@@ -170,7 +170,8 @@ async function makeInterruptible(t: TestContext): Promise<void> {
   await restart(
     `cat >/run/interrupt.mjs; touch /run/plan /run/steps
     set -- $(tr '\\0' ' ' </proc/$(systemctl show -P MainPID plugin)/cmdline)
-    echo "PROGRAM=$1 --single-threaded --import /run/interrupt.mjs $2" >/run/plugin.env`,
+    echo "PROGRAM=$1 --single-threaded --import /run/interrupt.mjs $2" >/run/plugin.env
+    echo OPTIONS=--trim-every=off >>/run/plugin.env`,
     readFileSync(join(import.meta.dirname, "interrupt-plugin.js"), "utf8"),
   );
   t.after(() => restart("rm /run/plugin.env; systemctl kill -s KILL plugin"));
@@ -204,7 +205,8 @@ async function despiteKills(call: () => Promise<unknown>): Promise<void> {
 }
 
 /** All steps but those that are alike for all volumes: drafts, connecting and disconnecting. */
-const ownSteps = "^(?!writeFileSync|rmSync|.*/iscsi/|iscsiadm|multipath |multipathd restore|stat )";
+const ownSteps =
+  "^(?!writeFileSync|rmSync|.*/iscsi/|iscsiadm|udevadm|multipath |multipathd restore|stat )";
 
 interface Kind {
   readonly name: string;
@@ -212,6 +214,8 @@ interface Kind {
   readonly plan: Plan;
   /** Who makes the volume read-only: the pod, or the cluster with its grant. */
   readonly readOnlyBy?: "pod" | "grant";
+  /** Whether the file system was not unmounted before. */
+  readonly needsReplay?: boolean;
   /** Steps that must be among the interrupted ones, in order. */
   readonly expected: RegExp;
 }
@@ -244,6 +248,14 @@ const kinds: readonly Kind[] = [
     expected: /restorequeueing.*,ro -r.*bind,\S*ro .*stat .*umount.*rmdir.*umount.*--logout/,
   },
   {
+    name: "read-only ext4 with a journal to replay",
+    format: "ext4",
+    plan: { plugin: "[.]replay|^losetup|^dmsetup|,ro -r" },
+    readOnlyBy: "grant",
+    needsReplay: true,
+    expected: /writeFileSync.*--find.*dmsetup create.*,ro -r.*dmsetup remove.*--detach.*rmSync/,
+  },
+  {
     name: "block",
     format: "block",
     plan: { plugin: ownSteps, programs: "." },
@@ -270,6 +282,7 @@ async function interruptEachCall(t: TestContext, kind: Kind): Promise<void> {
   if (readOnlyBy !== undefined) {
     await claim.publish();
     await host.sh(write);
+    if (kind.needsReplay) await host.sh(`xfs_io -x -c fsync -c "shutdown -f" ${file}`);
     await claim.release();
   }
   if (readOnlyBy === "grant") {

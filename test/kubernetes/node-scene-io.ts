@@ -39,7 +39,7 @@ for hook in /run/hook-$name /run/hook; do [ ! -e $hook ] || . $hook; done
 exec $name "$@"`;
 const spiedOn = [
   ...["iscsiadm", "multipath", "multipathd", "dmsetup", "mount", "umount", "blkid", "dd", "od"],
-  ...["sg_get_lba_status", "mkfs.ext4", "mkfs.xfs", "resize2fs", "xfs_growfs", "stat"],
+  ...["sg_get_lba_status", "mkfs.ext4", "mkfs.xfs", "resize2fs", "xfs_growfs", "stat", "e2fsck"],
 ];
 
 const forwarder = (port: number, socket: string) => `
@@ -59,7 +59,7 @@ After=multipathd.service iscsid.socket
 [Service]
 Environment=PATH=/opt/spy:/usr/sbin:/usr/bin PROGRAM=endisk
 EnvironmentFile=-/run/plugin.env
-ExecStart=unshare --mount --propagation unchanged \\$PROGRAM csi node --node-name node-1 \
+ExecStart=unshare --mount --propagation unchanged \\$PROGRAM csi node --node-name node-1 \\$OPTIONS \
   --endpoint unix://${stateFolder}/csi.sock --state ${stateFolder} --kubelet-dir ${kubeletFolder}
 StandardError=append:/var/log/plugin
 Restart=always
@@ -97,6 +97,13 @@ export const { nodeId } = await node.NodeGetInfo({}, waitMsMax);
 /** A client that tried to connect meanwhile would take much of the host's processor. */
 export async function untilListening(): Promise<void> {
   await host.sh(awaitSocket);
+}
+
+/** Restarts the plugin with further options, and returns what it has logged at its start. */
+export async function restartPlugin(options = ""): Promise<string> {
+  await host.sh(`echo OPTIONS=${options} >/run/plugin.env; : >/var/log/plugin
+    systemctl restart plugin; ${awaitSocket}`);
+  return host.sh("cat /var/log/plugin");
 }
 
 async function startHost(): Promise<Host> {
@@ -148,7 +155,8 @@ export async function callsDuring(work: () => Promise<unknown>): Promise<string>
 export function tracesOfVolumes(): Promise<string> {
   return host.sh(`
     find /sys/class/iscsi_session /var/lib/iscsi/ifaces ${stateFolder}/volumes -mindepth 1
-    find /sys/block /var/lib/iscsi -name 'dm-*' -o -name 'sd*' -o -name 'loop*' -o -name '*endisk*'
+    find /sys/block /var/lib/iscsi -name 'dm-*' -o -name 'sd*' -o -name '*endisk*'
+    find /run/udev -name '*endisk*.rules*'; losetup --list
     grep -h -e ${kubeletFolder} -e ^/ /proc/1/mountinfo /etc/multipath/wwids || true`);
 }
 

@@ -18,6 +18,7 @@ import {
 /** The long story: a database on two workers, from `helm install` until all is deleted. */
 
 const ballastMiB = 24;
+const trimOften = "--set=node.trimEvery=1m";
 const outOfService = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute";
 /** The processes that remove a fenced node's old devices: the kubelet and the node plugin. */
 const cleaners = "$(pidof kubelet) $(pgrep -f '/node .* cs[i] node')";
@@ -26,7 +27,7 @@ const [first, second] = cluster.workers as [Node, Node];
 const database = new Database(cluster);
 
 step("a pod with SQLite writes to a claim, whose volume names it", async () => {
-  await installChart(cluster);
+  await installChart(cluster, trimOften);
   await cluster.create(claim("data", "256Mi"), claim("raw", "16Mi", { volumeMode: "Block" }));
   for (const { name } of cluster.workers) {
     await cluster.untilObject(
@@ -56,6 +57,22 @@ step("the claim grows while the pod writes", async () => {
   await database.untilWriting(first.name);
 });
 
+step("the pod deletes a file, and the cluster's space comes back", async (t) => {
+  const freeMiB = async () => (await cluster.status()).space.freeBytes / MiB;
+  // Each byte has two copies, and the database goes on growing.
+  const changeMiB = 1.5 * ballastMiB;
+  const before = await freeMiB();
+  await database.sh(`dd if=/dev/urandom of=/data/old bs=1M count=${ballastMiB} conv=fsync`);
+  const full = await until("the file to take space", waitMsMax, async () => {
+    const free = await freeMiB();
+    return free <= before - changeMiB && free;
+  });
+  await database.sh("rm /data/old");
+  await until("the space", waitMsMax, async () => (await freeMiB()) >= full + changeMiB);
+  t.diagnostic(`${Math.round((await freeMiB()) - full)} MiB came back`);
+  await database.assertIntact();
+});
+
 step("a snapshot becomes a second claim, which opens clean with all earlier rows", async () => {
   const [apiGroup, kind] = ["snapshot.storage.k8s.io", "VolumeSnapshot"];
   const earlierRows = new Set(database.committed);
@@ -78,6 +95,54 @@ step("a snapshot becomes a second claim, which opens clean with all earlier rows
   await untilAttachedTo(first, 2);
 });
 
+step(
+  "a read-only clone of the mounted claim has its synced file on two nodes at once",
+  async () => {
+    await database.sh("echo synced >/data/note; sync /data/note");
+    const dataSource = { kind: "PersistentVolumeClaim", name: "data" };
+    await cluster.create(claim("shared", "512Mi", { accessModes: ["ReadOnlyMany"], dataSource }));
+    await Promise.all(
+      cluster.workers.map((node) => startPod(node, podSpec("shared", "sleep inf"))),
+    );
+    for (const node of cluster.workers) {
+      assert.equal(await cluster.kubectl("exec", node.name, "--", "cat", "/data/note"), "synced");
+      assert.match(await node.sh("dmsetup table"), / snapshot /);
+    }
+    await cluster.kubectl("delete", "pods", first.name, second.name);
+    await untilAttachedTo(first, 2);
+  },
+);
+
+step("a block claim that holds LVM moves between two nodes that have lvm2", async () => {
+  await cluster.create(claim("guest", "16Mi", { volumeMode: "Block" }));
+  const { containers, ...rest } = podSpec("guest", "sleep inf");
+  const volumeDevices = [{ name: "data", devicePath: "/dev/raw" }];
+  const spec = { ...rest, containers: [{ ...containers[0], volumeMounts: [], volumeDevices }] };
+  const isActive = async (node: Node) =>
+    /guest-root/.test(await node.sh("udevadm settle; dmsetup ls"));
+  await startPod(second, spec);
+  const device = await second.sh("udevadm settle; ls /dev/disk/by-id/dm-uuid-mpath-*");
+  await second.sh(`vgcreate guest ${device}; lvcreate -an -Zn -L 4M -n root guest`);
+  for (const [from, to] of [
+    [second, first],
+    [first, second],
+  ] as const) {
+    await cluster.kubectl("delete", "pod", from.name);
+    await startPod(to, spec);
+    await cluster.kubectl("exec", to.name, "--", "grep", "-q", "LABELONE", "/dev/raw");
+    assert.equal(await isActive(to), false);
+  }
+  // The control: one event activates it without END's rule, and not with it.
+  const announce = `udevadm control --reload; udevadm trigger --action=add ${device}`;
+  await second.sh(announce);
+  assert.equal(await isActive(second), false);
+  await second.sh(`rm /run/udev/rules.d/*endisk*; ${announce}`);
+  assert.equal(await isActive(second), true);
+  await second.sh("vgchange -an guest");
+  await cluster.kubectl("delete", "pod", second.name);
+  await untilAttachedTo(first, 2);
+});
+
 step("the pod goes on when the brick that serves its volume is killed", async () => {
   const { servedBy } = await dataVolume();
   const isServer = ({ number }: { number: number }) => number === servedBy;
@@ -94,7 +159,7 @@ step("`helm upgrade` restarts the bricks one node at a time, and the pod goes on
   await cluster.untilRolledOut("daemonset/endisk-brick");
   const before = await cluster.untilBricksAreUp();
   const downMax = await mostNodesDown(cluster, async () => {
-    await cluster.helm("upgrade", "--set=bricks.memory=600MiB");
+    await cluster.helm("upgrade", trimOften, "--set=bricks.memory=600MiB");
     await cluster.untilRolledOut("daemonset/endisk-brick");
   });
   assert.equal(downMax, 1);
@@ -189,6 +254,13 @@ step("everything is deleted, and the space comes back", async (t) => {
     );
   }
 });
+
+/** Starts a pod on a node, under that node's name. */
+async function startPod({ name }: Node, spec: object): Promise<void> {
+  const pod = { apiVersion: "v1", kind: "Pod", metadata: { name } };
+  await cluster.create({ ...pod, spec: { ...spec, nodeName: name } });
+  await cluster.untilCondition(`pod/${name}`, "Ready");
+}
 
 async function snapshotCount(): Promise<number> {
   return (await cluster.endisk<{ items: unknown[] }>("snapshot", "list")).items.length;

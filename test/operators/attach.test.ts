@@ -63,9 +63,9 @@ async function untilMountedAndWhole(): Promise<void> {
   );
 }
 
-async function attach(volume: string, from: string): Promise<string> {
+async function attach(volume: string, from: string, options = ""): Promise<string> {
   const token = await a.sh(`endisk volume attach-token ${volume}`);
-  return host.sh(`endisk attach ${volume} --from ${from}`, token);
+  return host.sh(`endisk attach ${volume} --from ${from} ${options}`, token);
 }
 
 let device = "";
@@ -209,6 +209,20 @@ test("detach leaves nothing on the host or in the cluster", async () => {
   const left = `find ${folders} -name 'session*' -o -name '*endisk[-:][a6dw]*' -o -name '*.json'`;
   assert.equal(await host.sh(`${left}; multipath -l; grep ^/ /etc/multipath/wwids || true`), "");
   assert.equal(await a.sh("endisk host list"), "no hosts");
+});
+
+test("the host's own LVM is activated, but a guest's is not, even after a reboot", async () => {
+  const [disk] = /\/dev\/[^,]+/.exec(await attach("web", "10.0.0.1"))!;
+  await host.sh(`vgcreate inner ${disk}; lvcreate -an -Zn -L 8M inner; endisk detach web`);
+  assert.match(await attach("web", "10.0.0.1", "--guest"), /a guest's disk/);
+  await host.shutDown();
+  await host.start();
+  await untilPaths(3);
+  await host.sh(`udevadm wait --settle ${disk}; test ! -e /run/lvm/vgs_online/inner`);
+  await host.sh("endisk detach web");
+  await attach("web", "10.0.0.1");
+  await until("LVM is active", () => isTrue("test -e /dev/inner/lvol0"));
+  await host.sh("test -e /run/lvm/vgs_online/inner; vgchange -an inner; endisk detach web");
 });
 
 test("doctor finds that iscsid has failed for lack of a name, and its remedy works", async () => {

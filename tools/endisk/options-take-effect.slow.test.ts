@@ -65,8 +65,8 @@ const standIns: Record<string, Record<string, StandIn>> = {
   "commands/hosts/attach.ts": { thisHost: () => {} },
   "attach/attach-volume-io.ts": {
     detachVolume: returning(true),
-    attachVolume: async ({ from, findCluster, getToken }) =>
-      returning({ portals: [] })(from.length > 0 ? from : findCluster(), await getToken()),
+    attachVolume: async ({ from, findCluster, getToken, isGuest }) =>
+      returning({ portals: [] })(from.length > 0 ? from : findCluster(), await getToken(), isGuest),
   },
   "api/attach-protocol.ts": { parseAttachToken: passedOn },
   "client/find-cluster-io.ts": {
@@ -104,7 +104,8 @@ const standIns: Record<string, Record<string, StandIn>> = {
   "commands/claim.ts": { choose: recorded(() => []) },
   "controller/controller.ts": { controllerOffers: passedOn },
   "node/node-state-io.ts": { openNode: passedOn },
-  "node/node-plugin.ts": { startNodePlugin: passedOn },
+  "node/node-plugin.ts": { checkNode: nothing, startNodePlugin: passedOn },
+  "node/node-host-io.ts": { nodeHost: passedOn },
 };
 
 /** The commands without a route. A new one needs a stand-in before it may run here. */
@@ -122,6 +123,7 @@ const values: Record<string, string> = {
   "brick --config": "1.conf 2.conf",
   "attach --from": "10.0.0.1 10.0.0.2",
   "setup --portal": "10.0.1.1 10.0.1.2",
+  "csi node --program-path": "/a /b:/c",
   "csi node DIR": "/a /b",
   "csi node --endpoint": "unix:///a unix:///b",
   "csi controller --endpoint": "unix:///a unix:///b",

@@ -14,6 +14,10 @@ export interface ProgramOptions {
   readonly timeoutMs?: number;
   /** Standard input. Secrets go here, because every user can read a program's arguments. */
   readonly input?: string;
+  /** Folders that are searched before those of PATH, with colons between them. */
+  readonly path?: string;
+  /** Kills the program. Unlike the timeout, it waits for the program's end. */
+  readonly signal?: AbortSignal;
 }
 
 /** What a module takes to run programs, so that a test or a container can run them elsewhere. */
@@ -32,11 +36,12 @@ export const exitNotInstalled = 127;
 export function runProgram(
   program: string,
   args: readonly string[],
-  { timeoutMs = timeoutMsDefault, input = "" }: ProgramOptions = {},
+  { timeoutMs = timeoutMsDefault, input = "", path, signal }: ProgramOptions = {},
 ): Promise<ProgramResult> {
   // Debian leaves the sbin folders out of an ordinary user's PATH.
-  const env = { ...process.env, LC_ALL: "C", PATH: `${process.env.PATH ?? ""}:/usr/sbin:/sbin` };
-  const child = spawn(program, args, { env });
+  const folders = [path, process.env.PATH, "/usr/sbin:/sbin"].filter(Boolean).join(":");
+  const env = { ...process.env, LC_ALL: "C", PATH: folders };
+  const child = spawn(program, args, { env, signal, killSignal: "SIGKILL" });
   const output = { stdout: "", stderr: "" };
   for (const name of ["stdout", "stderr"] as const) {
     child[name].setEncoding("utf8").on("data", (text: string) => {
@@ -55,6 +60,7 @@ export function runProgram(
   }, timeoutMs);
   child.on("close", (exit) => resolve({ ...output, exit }));
   child.on("error", (error: NodeJS.ErrnoException) => {
+    if (error.name === "AbortError") return;
     const stderr = error.code === "ENOENT" ? "it is not installed" : error.message;
     resolve({ stdout: "", exit: exitNotInstalled, stderr });
   });

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { realpath } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { textAt } from "../../linux/attach/host-machine-io.ts";
+import { type HostMachine, textAt } from "../../linux/attach/host-machine-io.ts";
 import { findMap } from "../../linux/attach/multipath-map-io.ts";
 import { CsiError } from "../csi-error.ts";
 import type { NodeDeps, VolumeRecord } from "./node-state-io.ts";
@@ -55,17 +55,27 @@ export async function tablePathOf(path: string): Promise<string> {
 /** The mount at a path, if it is this volume's file system or device node. */
 export function ownMountAt({ host }: NodeDeps, record: VolumeRecord, path: string) {
   const mount = mountAt(path);
-  const map = findMap(host, record.grant.wwn);
   if (mount === undefined) return undefined;
+  const devices = devicesOf(host, record);
   if (record.format !== "block") {
-    const isOwn = map && mount.device === textAt(host, `/sys/block/${map.blockDevice}/dev`);
+    const isOwn = devices.some((name) => mount.device === textAt(host, `/sys/block/${name}/dev`));
     return isOwn ? mount : undefined;
   }
   // A mount of a device node does not hold the device, so somebody may have removed the map.
   const isOrphan =
     mount.root.endsWith("//deleted") && record.targets.some((target) => target.path === path);
-  const nodes = [map?.blockDevice, findReadOnlyView(host, record.grant.wwn)];
-  return isOrphan || nodes.includes(mount.root.slice(1)) ? mount : undefined;
+  return isOrphan || devices.includes(mount.root.slice(1)) ? mount : undefined;
+}
+
+/** The volume's map and its view, as far as they exist. */
+function devicesOf(host: HostMachine, { grant: { wwn } }: VolumeRecord): string[] {
+  return [findMap(host, wwn)?.blockDevice ?? [], findReadOnlyView(host, wwn) ?? []].flat();
+}
+
+/** How many errors a mounted ext4 has met since its last check; 0 for anything else. */
+export function errorCountOf({ host }: NodeDeps, record: VolumeRecord): number {
+  const countOf = (name: string) => Number(textAt(host, `/sys/fs/ext4/${name}/errors_count`));
+  return Math.max(0, ...devicesOf(host, record).map(countOf));
 }
 
 /** The recorded targets at which the volume is mounted now. */
@@ -80,10 +90,10 @@ export function requireNoMountAt(path: string): void {
 }
 
 /** CSI: mount flags may be secret. So unlike `outputOf`, this does not quote the command. */
-export async function mount({ run }: NodeDeps, args: readonly string[], advice = "") {
+export async function mount({ run }: NodeDeps, args: readonly string[]) {
   const { exit, stderr } = await run("mount", ["--no-canonicalize", ...args], slowWork);
   if (exit === 0) return;
-  throw new CsiError("INTERNAL", `cannot mount the volume: ${stderr.split("\n")[0]}${advice}`);
+  throw new CsiError("INTERNAL", `cannot mount the volume: ${stderr.split("\n")[0]}`);
 }
 
 /** Never by force and never lazily: the last unmount writes what is still in memory. */

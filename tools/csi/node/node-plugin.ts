@@ -1,6 +1,7 @@
 import { realpath } from "node:fs/promises";
 import { isAbsolute } from "node:path";
 import { clientId } from "../../../control/state/values.ts";
+import { blacklistFaults, faultText, hostFaults } from "../../linux/attach/host-faults-io.ts";
 import { oneCallEach } from "../busy.ts";
 import { CsiError, quoted, required } from "../csi-error.ts";
 import type { RequestOf } from "../protobuf.ts";
@@ -13,6 +14,7 @@ import { tablePathOf } from "./mounts-io.ts";
 import type { NodeDeps } from "./node-state-io.ts";
 import { publish, unpublish } from "./publishing-io.ts";
 import { type StageRequest, stage, unstage } from "./staging-io.ts";
+import { keepTrimming } from "./trim-io.ts";
 import { expand, statsOf } from "./volume-size-io.ts";
 import { watchVolumes } from "./watch-volumes-io.ts";
 
@@ -34,6 +36,13 @@ const pathBytesMax = 4095;
 /** With these, mount(8) would mount something else than the volume's file system. */
 const foreignFlag = /^(r?bind|move|remount|loop|offset|sizelimit|X-mount\.subdir)(?:=|$)/;
 
+/** Logs what the node lacks. The plugin serves anyway, so that staging can tell each pod. */
+export async function checkNode({ host, identity, log }: NodeDeps): Promise<void> {
+  const faults = [...(await hostFaults(host)), ...(await blacklistFaults(host))];
+  for (const fault of faults) log(`node ${identity.name}: ${faultText(fault)}`);
+  if (faults.length === 0) log(`node ${identity.name} has all that volumes need`);
+}
+
 /** Starts to watch the node's volumes. With `kubeletFolder`, all paths must lie in it. */
 export function startNodePlugin(deps: NodeDeps, kubeletFolder: string | null): Offer {
   const turns = new Map<string, Promise<unknown>>();
@@ -45,6 +54,7 @@ export function startNodePlugin(deps: NodeDeps, kubeletFolder: string | null): O
     return done;
   };
   void watchVolumes(deps, async (id, work) => (turns.has(id) ? undefined : inTurn(id, work)));
+  void keepTrimming(deps);
   // A call waits for the watcher, but not for another call.
   const alone = oneCallEach("volume");
   const change = <Value>(id: string, work: () => Promise<Value>) =>

@@ -27,6 +27,8 @@ export interface NodeDeps {
   readonly stateFolder: string;
   readonly identity: NodeIdentity;
   readonly privateKey: KeyObject;
+  /** How often each file system is trimmed; null for never. */
+  readonly trimEveryMs: number | null;
   log(line: string): void;
 }
 
@@ -44,27 +46,27 @@ const volumeRecord = z.object({
   useHash: z.string(),
   /** False while staging or unstaging is incomplete. A reboot does not reset it. */
   isStaged: z.boolean(),
+  /** When its last trim ended. Absent if there was none since the staging. */
+  trimmedAtMs: z.number().optional(),
   /** The paths at which the volume may be published, each noted before it is mounted. */
   targets: z.array(z.object({ path: z.string(), isReadOnly: z.boolean(), useHash: z.string() })),
 });
 export type VolumeRecord = z.infer<typeof volumeRecord>;
 
 /** Opens the state folder. The first start makes it, and the node's key. */
-export function openNode(name: string, stateFolder: string, log: NodeDeps["log"]): NodeDeps {
+export function openNode(
+  name: string,
+  given: Pick<NodeDeps, "host" | "stateFolder" | "trimEveryMs" | "log">,
+): NodeDeps {
+  const { stateFolder } = given;
   mkdirSync(join(stateFolder, "volumes"), { recursive: true, mode: 0o700 });
   const keyPath = join(stateFolder, "node.key");
   if (!existsSync(keyPath)) {
     savePrivately(keyPath, String(newPrivateKey().export({ type: "pkcs8", format: "pem" })));
   }
   const privateKey = parseFile(keyPath, createPrivateKey);
-  // The device mapper's tools wait for udev on a semaphore, so they need the host's IPC namespace.
-  const enter = ["--target", "1", "--mount", "--net", "--ipc", "--"];
-  const host: HostMachine = {
-    root: "/proc/1/root",
-    run: (program, args, options) => runProgram("nsenter", [...enter, program, ...args], options),
-  };
   const identity = { name, publicKey: publicKeyOf(privateKey) };
-  return { host, run: runProgram, stateFolder, identity, privateKey, log };
+  return { ...given, run: runProgram, identity, privateKey };
 }
 
 function pathOf({ stateFolder }: NodeDeps, id: string): string {

@@ -8,7 +8,8 @@ import { openNode, readRecord } from "./node-state-io.ts";
 test("a record with another id, or without portals, counts as damaged", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "endisk-node-"));
   t.after(() => rmSync(folder, { recursive: true }));
-  const deps = openNode("node", folder, () => {});
+  const host = { root: folder, run: () => assert.fail() };
+  const deps = openNode("node", { host, stateFolder: folder, trimEveryMs: null, log: () => {} });
   const id = "a".repeat(32);
   const portal = { brick: 1, machine: "1", isUp: true, portalAddress: "a:1", apiAddress: "a:2" };
   const grant = { target: "iqn.2026-11.endisk:a", wwn: id, portals: [portal] };

@@ -1,3 +1,6 @@
+import { rmSync, truncateSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { GiB } from "../../../brick/sizes.ts";
 import {
   type HostMachine,
   namesAt,
@@ -6,13 +9,24 @@ import {
 } from "../../linux/attach/host-machine-io.ts";
 import type { MultipathMap } from "../../linux/attach/multipath-map-io.ts";
 import { outputOf } from "../../linux/run-program-io.ts";
+import { CsiError } from "../csi-error.ts";
+import type { NodeDeps } from "./node-state-io.ts";
 
 /**
  * A read-only mount of a device node does not stop writes to the device, and another pod may need
  * the map itself writable. So a pod that may only read gets a read-only device on top of the map.
+ *
+ * A snapshot of a mounted file system has its newest changes in the journal, which cannot be
+ * replayed on a read-only disk. Its view is a transient snapshot of the device mapper, which keeps
+ * the replay's writes in a sparse file on this node. The volume itself never changes.
  */
 
+/** The largest journal has 40 GiB. The file takes only the space that the replay writes. */
+const replayBytesMax = 64 * GiB;
+const replayChunkSectors = 32;
+
 const nameOf = (wwn: string) => `endisk-read-only-${wwn}`;
+const replayFileOf = (wwn: string) => `/volumes/${wwn}.replay`;
 
 /** Returns its block device, such as "dm-1". */
 export function findReadOnlyView(host: HostMachine, wwn: string): string | undefined {
@@ -36,8 +50,34 @@ export async function makeReadOnlyView(host: HostMachine, wwn: string, map: Mult
   return view ?? findReadOnlyView(host, wwn)!;
 }
 
-/** Throws if the view is open. */
-export async function removeReadOnlyView(host: HostMachine, wwn: string): Promise<void> {
-  if (findReadOnlyView(host, wwn) === undefined) return;
-  await outputOf(host.run, "dmsetup", ["remove", "--retry", nameOf(wwn)]);
+/** Makes a view in which a journal can be replayed. Returns its block device. */
+export async function makeReplayView(deps: NodeDeps, wwn: string, map: MultipathMap) {
+  const { host, run, stateFolder } = deps;
+  const file = join(stateFolder, replayFileOf(wwn));
+  const sizeBytes = sizeBytesOf(host, map.blockDevice);
+  writeFileSync(file, "", { flag: "wx", mode: 0o600 });
+  truncateSync(file, Math.min(sizeBytes, replayBytesMax));
+  try {
+    const loop = (await outputOf(run, "losetup", ["--find", "--show", file])).trim();
+    const target = `snapshot /dev/${map.blockDevice} ${loop} N ${replayChunkSectors}`;
+    const table = ["--table", `0 ${sizeBytes / 512} ${target}`];
+    await outputOf(host.run, "dmsetup", ["create", nameOf(wwn), ...table]);
+  } catch (error) {
+    const needs = "cannot replay the journal, which needs the kernel modules loop and dm_snapshot";
+    throw new CsiError("FAILED_PRECONDITION", `${needs}: ${(error as Error).message}`);
+  }
+  return findReadOnlyView(host, wwn)!;
+}
+
+/** Removes either kind of view, or any part of it. Throws if the view is open. */
+export async function removeReadOnlyView({ host, run, stateFolder }: NodeDeps, wwn: string) {
+  if (findReadOnlyView(host, wwn) !== undefined) {
+    await outputOf(host.run, "dmsetup", ["remove", "--retry", nameOf(wwn)]);
+  }
+  for (const name of namesAt(host, "/sys/block")) {
+    // The path's beginning changes when the container that made the device ends.
+    if (!textAt(host, `/sys/block/${name}/loop/backing_file`).includes(replayFileOf(wwn))) continue;
+    await outputOf(run, "losetup", ["--detach", `/dev/${name}`]);
+  }
+  rmSync(join(stateFolder, replayFileOf(wwn)), { force: true });
 }

@@ -1,11 +1,7 @@
 import { lstat, mkdir } from "node:fs/promises";
-import {
-  connectDisk,
-  disconnectDisk,
-  growDisk,
-  requireHostTools,
-} from "../../linux/attach/connect-disk-io.ts";
-import { sizeBytesOf, textAt } from "../../linux/attach/host-machine-io.ts";
+import { connectDisk, disconnectDisk, growDisk } from "../../linux/attach/connect-disk-io.ts";
+import { requireHostTools } from "../../linux/attach/host-faults-io.ts";
+import { sizeBytesOf } from "../../linux/attach/host-machine-io.ts";
 import { diskOf, sessionsOf } from "../../linux/attach/iscsi-sessions-io.ts";
 import {
   findMap,
@@ -21,6 +17,7 @@ import type { VolumeUse } from "../volume-use.ts";
 import { type Access, accessOf, askBricks, hasLiveSession } from "./access-io.ts";
 import { ensureFileSystem } from "./format-disk-io.ts";
 import {
+  errorCountOf,
   liveTargets,
   mount,
   ownMountAt,
@@ -36,7 +33,9 @@ import {
   saveRecord,
   type VolumeRecord,
 } from "./node-state-io.ts";
-import { removeReadOnlyView } from "./read-only-view-io.ts";
+import { makeReplayView, removeReadOnlyView } from "./read-only-view-io.ts";
+import { repairExt4 } from "./repair.ts";
+import { stopTrim, trimBriefly } from "./trim-io.ts";
 
 /**
  * Staging connects a volume's disk and mounts its file system, once for each node.
@@ -84,7 +83,7 @@ export async function stage(deps: NodeDeps, request: StageRequest): Promise<Volu
   if (!ownMountAt(deps, record, record.stagingPath)) requireNoMountAt(record.stagingPath);
   saveRecord(deps, record);
   const hasOldPaths = isConnected(deps, record);
-  const map = await connectDisk(deps.host, diskOf(record, grant));
+  const map = await connectDisk(deps.host, diskOf(record, grant), "guest");
   if (hasOldPaths) await growDisk(deps.host, diskOf(record, grant), map);
   await mountFileSystem(deps, record, map, request.use.mountFlags);
   return saveRecord(deps, { ...record, isStaged: true });
@@ -165,6 +164,8 @@ async function mountFileSystem(
   const device = `/dev/${map.blockDevice}`;
   if (!ownMountAt(deps, record, stagingPath)) {
     await makeFolder(stagingPath);
+    // An interrupted replay begins again.
+    if (isReadOnly) await removeReadOnlyView(deps, grant.wwn);
     const sizeBytes = sizeBytesOf(deps.host, map.blockDevice);
     const requireIdle = async () => {
       const user = await userOfMap(deps.host, map);
@@ -172,13 +173,19 @@ async function mountFileSystem(
     };
     const disk = { device, sizeBytes, wwn: grant.wwn, format, isReadOnly, requireIdle };
     await ensureFileSystem(deps.run, disk);
+    if (format === "ext4" && !isReadOnly) await repairExt4(deps, record, device);
     const options = [defaultFlag[format], ...flags, isReadOnly ? "ro" : "rw"];
     // Without -w, mount(8) silently falls back to read-only.
     const args = ["-t", format, "-o", options.join(","), isReadOnly ? "-r" : "-w"];
-    await mount(deps, [...args, device, stagingPath], isReadOnly ? journalAdvice : "");
+    await mount(deps, [...args, device, stagingPath]).catch(async (error: unknown) => {
+      if (!isReadOnly || ownMountAt(deps, record, stagingPath)) throw error;
+      // Linux refuses a journal that it cannot replay. Any other cause fails this mount too.
+      const view = await makeReplayView(deps, grant.wwn, map);
+      await mount(deps, [...args, `/dev/${view}`, stagingPath]);
+    });
   }
   // A clone may be larger than its source. Linux does not resize an ext4 that has errors.
-  if (!isReadOnly && errorCountOf(deps, map) === 0) await growFileSystem(deps, record, map);
+  if (!isReadOnly && errorCountOf(deps, record) === 0) await growFileSystem(deps, record, map);
 }
 
 const defaultFlag = {
@@ -187,15 +194,6 @@ const defaultFlag = {
   // A clone has the UUID of its source, and XFS refuses to mount one UUID twice.
   xfs: "nouuid",
 };
-
-/** Skipping the journal unasked would hide what was last written. */
-const journalAdvice =
-  " If its journal needs replaying, as after a snapshot, use the volume once for writing.";
-
-/** How many errors an ext4 has met since its last check; 0 for anything else. */
-export function errorCountOf({ host }: NodeDeps, map: MultipathMap): number {
-  return Number(textAt(host, `/sys/fs/ext4/${map.blockDevice}/errors_count`));
-}
 
 /** Makes the mounted file system fill its disk. Both programs only ask the kernel to do it. */
 export async function growFileSystem({ run }: NodeDeps, record: VolumeRecord, map: MultipathMap) {
@@ -244,9 +242,11 @@ export async function remove(deps: NodeDeps, record: VolumeRecord, access: Acces
     const message = `no path works, so the volume stays mounted until its data are written${why}`;
     throw new CsiError("UNAVAILABLE", message);
   }
+  if (access.state === "granted") await trimBriefly(deps, record.id);
   if (record.isStaged) saveRecord(deps, { ...record, isStaged: false });
+  await stopTrim(record.id);
   await unmount(deps, record, record.stagingPath);
-  await removeReadOnlyView(deps.host, record.grant.wwn);
+  await removeReadOnlyView(deps, record.grant.wwn);
   await disconnectDisk(deps.host, diskOf(record, record.grant));
   if (isConnected(deps, record)) {
     throw new CsiError("ABORTED", "the volume's old device is not gone yet; try again");

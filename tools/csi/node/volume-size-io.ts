@@ -6,10 +6,10 @@ import { findMap } from "../../linux/attach/multipath-map-io.ts";
 import { CsiError, quoted } from "../csi-error.ts";
 import type { ReplyOf, Sent } from "../protobuf.ts";
 import type { nodeService } from "../specification.ts";
-import { ownMountAt } from "./mounts-io.ts";
+import { errorCountOf, ownMountAt } from "./mounts-io.ts";
 import { type NodeDeps, readRecord } from "./node-state-io.ts";
 import { findReadOnlyView, makeReadOnlyView } from "./read-only-view-io.ts";
-import { errorCountOf, growFileSystem, isStaged } from "./staging-io.ts";
+import { growFileSystem, isStaged } from "./staging-io.ts";
 
 /** The calls for a volume that is in use: its expansion, and its statistics. */
 
@@ -69,7 +69,7 @@ export async function statsOf(deps: NodeDeps, id: string, path: string): Promise
     ownMountAt(deps, record, record.stagingPath)!.fileSystemOptions.some((option) =>
       ["ro", "emergency_ro", "shutdown"].includes(option),
     );
-  const hasErrors = isStopped || errorCountOf(deps, map) > 0;
+  const hasErrors = isStopped || errorCountOf(deps, record) > 0;
   const stat = (...args: string[]) =>
     deps.run("stat", [...args, record.stagingPath], { timeoutMs: statMsMax });
   // An XFS that has shut down fails stat(2), but still answers statfs(2).

@@ -88,5 +88,5 @@ async function follow(deps: NodeDeps, record: VolumeRecord, access: Access): Pro
   const isReplaced = record.grant.portals.some((at) => !addresses.includes(at.portalAddress));
   if (!isMissing && !isReplaced && sessions.every((portal) => addresses.includes(portal))) return;
   saveRecord(deps, { ...record, grant });
-  await connectDisk(deps.host, diskOf(record, grant));
+  await connectDisk(deps.host, diskOf(record, grant), "guest");
 }

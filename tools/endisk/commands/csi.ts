@@ -1,7 +1,8 @@
 import { once } from "node:events";
-import { resolve } from "node:path";
+import { dirname, resolve } from "node:path";
 import type { Command } from "commander";
 import { z } from "zod";
+import { multipathConfigPath } from "../../../control/api/hosts/multipath-config.ts";
 import type { Offer } from "../../csi/server-io.ts";
 import { parseOption, parseOptional } from "../command-line/options.ts";
 import { sayLine } from "../command-line/output-io.ts";
@@ -39,6 +40,9 @@ interface NodeOptions extends DriverOptions {
   nodeName?: string;
   state?: string;
   kubeletDir?: string;
+  trimEvery: string;
+  programPath: string;
+  multipathDir: string;
 }
 
 const nodeNameSchema = z
@@ -49,6 +53,12 @@ const folderSchema = z
   .string()
   .regex(/^\/./, "is not an absolute path")
   .transform((path) => resolve(path));
+
+const programPathSchema = z
+  .string()
+  .regex(/^\/[^:]*(?::\/[^:]*)*$/, "is not a list of absolute paths, as in /opt/bin:/opt/sbin");
+
+const trimEverySchema = durationSchema.refine((ms) => ms >= 1000, "is less than 1s; or write off");
 
 export function addCsi(endisk: Command): void {
   const csi = endisk
@@ -93,18 +103,34 @@ function addNode(csi: Command): void {
     .option("--api-file <FILE>", "file with the bricks' API addresses, in case they all change")
     .option("--state <DIR>", "folder for the node's key and its volumes' records (required)")
     .option("--kubelet-dir <DIR>", "register with the kubelet that has this folder")
+    .option("--trim-every <DURATION>", "how often each file system is trimmed, or off", "1d")
+    .option(
+      "--program-path <DIR:...>",
+      "the node's folders to search for programs before PATH",
+      "/usr/local/sbin:/run/current-system/sw/bin",
+    )
+    .option(
+      "--multipath-dir <DIR>",
+      "the node's folder from which multipath reads further settings",
+      dirname(multipathConfigPath),
+    )
     .action(async (options: NodeOptions) => {
       const { socketPath: endpoint, driverName } = parseDriverOptions(options);
       const name = parseOption("--node-name", options.nodeName, nodeNameSchema);
       const stateFolder = parseOption("--state", options.state, folderSchema);
       const kubeletFolder = parseOptional("--kubelet-dir", options.kubeletDir, folderSchema);
+      const period = options.trimEvery === "off" ? undefined : options.trimEvery;
+      const trimEveryMs = parseOptional("--trim-every", period, trimEverySchema);
+      const programPath = parseOption("--program-path", options.programPath, programPathSchema);
+      const multipathFolder = parseOption("--multipath-dir", options.multipathDir, folderSchema);
+      const { nodeHost } = await import("../../csi/node/node-host-io.ts");
       const { openNode } = await import("../../csi/node/node-state-io.ts");
-      const { startNodePlugin } = await import("../../csi/node/node-plugin.ts");
+      const { checkNode, startNodePlugin } = await import("../../csi/node/node-plugin.ts");
       const { stayRegistered } = await import("../../csi/node/registration-io.ts");
-      const plugin = startNodePlugin(
-        { ...openNode(name, stateFolder, log), apiFile: options.apiFile },
-        kubeletFolder,
-      );
+      const host = nodeHost({ programPath, multipathFolder });
+      const deps = openNode(name, { host, stateFolder, trimEveryMs, log });
+      await checkNode(deps);
+      const plugin = startNodePlugin({ ...deps, apiFile: options.apiFile }, kubeletFolder);
       if (kubeletFolder === null) return runDriver(options, [plugin]);
       const register = () => stayRegistered({ kubeletFolder, driverName, endpoint }, log);
       return runDriver(options, [plugin], register);

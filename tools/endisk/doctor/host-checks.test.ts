@@ -12,10 +12,8 @@ function faults(host: Partial<HostFacts>, volume: Partial<VolumeFacts> = {}): st
   const paths = [path("10.0.0.1:3260"), path("10.0.0.2:3260")];
   const sound = { name: "db", wwn: "6a", paths, hasMap: true, hasLvmInPartition: false };
   const findings = judgeHost({
-    missingPackages: [],
-    missingModules: [],
-    stoppedServices: [],
-    lacksInitiatorName: false,
+    faults: [],
+    blacklists: [],
     isConfigured: true,
     runsGuests: false,
     volumes: [{ ...sound, blacklisted: undefined, ...volume }],
@@ -26,12 +24,10 @@ function faults(host: Partial<HostFacts>, volume: Partial<VolumeFacts> = {}): st
 
 test("a host without its packages, modules, services or settings gets the cause alone", () => {
   assert.equal(faults({}), "");
-  const bare = { missingPackages: ["open-iscsi"], stoppedServices: ["iscsid"] };
-  assert.match(faults(bare, { hasMap: false }), /^error [^:]* run: apt install open-iscsi$/);
-  assert.match(faults({ missingModules: ["iscsi_tcp"] }), /^error .* run: modprobe iscsi_tcp/);
-  const stopped = { stoppedServices: ["multipathd"], isConfigured: false };
-  assert.match(faults(stopped), /^error [^:]* run: systemctl enable --now multipathd$/);
-  assert.match(faults({ lacksInitiatorName: true }), /^error .* run: echo .*iscsi-iname/);
+  const found = [{ text: "why", remedy: "mend" }];
+  const bare = { faults: found, isConfigured: false };
+  assert.equal(faults(bare, { hasMap: false }), "error initiator why run: mend");
+  assert.equal(faults({ blacklists: found, volumes: [] }), "warning multipath why run: mend");
   assert.match(faults({ isConfigured: false }), /^error multipath .* endisk attach db$/);
   assert.equal(faults({ isConfigured: false, volumes: [] }), "");
 });
@@ -58,6 +54,6 @@ test("LVM inside a partition is a warning only on a machine that runs guests", (
   assert.equal(faults({}, { hasLvmInPartition: true }), "");
   assert.match(
     faults({ runsGuests: true }, { hasLvmInPartition: true }),
-    /^warning LVM .*"r\|36a\|"/,
+    /^warning LVM .* endisk attach db --guest/,
   );
 });

@@ -1,17 +1,15 @@
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { multipathConfigPath, wwidOf } from "../../../control/api/hosts/multipath-config.ts";
 import { counted } from "../../../control/state/counted-text.ts";
+import type { HostFault } from "../../linux/attach/host-faults-io.ts";
 import { error, type Finding, ok, warning } from "./findings.ts";
 
 /** Judges whether a Linux host can attach volumes, and how those are that it has attached. */
 
 export interface HostFacts {
-  readonly missingPackages: readonly string[];
-  /** The kernel modules that are neither loaded nor loadable. */
-  readonly missingModules: readonly string[];
-  readonly stoppedServices: readonly string[];
-  /** Whether iscsid has failed for lack of /etc/iscsi/initiatorname.iscsi. */
-  readonly lacksInitiatorName: boolean;
+  readonly faults: readonly HostFault[];
+  /** The rules of multipath that would hide a new volume. */
+  readonly blacklists: readonly HostFault[];
   /** Whether multipathd has END's `device` section. */
   readonly isConfigured: boolean;
   /** Whether libvirt or Proxmox is installed. */
@@ -36,28 +34,16 @@ export interface VolumeFacts {
 }
 
 export function judgeHost(facts: HostFacts): Finding[] {
-  const { missingPackages, missingModules, stoppedServices, volumes } = facts;
-  if (missingPackages.length > 0) {
-    const text = `this host lacks ${missingPackages.join(" and ")}`;
-    return [error("initiator", text, `apt install ${missingPackages.join(" ")}`)];
-  }
-  if (facts.lacksInitiatorName) {
-    const remedy =
-      'echo "InitiatorName=$(iscsi-iname)" > /etc/iscsi/initiatorname.iscsi; systemctl restart iscsid';
-    return [error("initiator", "iscsid does not start, because this host has no name", remedy)];
-  }
-  const faults = [
-    ...missingModules.map((name) => {
-      const remedy = `modprobe ${name}  # after an upgrade of the kernel, reboot first`;
-      return error("initiator", `the kernel module ${name} does not load`, remedy);
-    }),
-    ...stoppedServices.map((name) =>
-      error("initiator", `${name} does not run`, `systemctl enable --now ${name}`),
-    ),
-  ];
-  if (faults.length > 0) return faults;
+  const { faults, blacklists, volumes } = facts;
+  if (faults.length > 0) return faults.map(({ text, remedy }) => error("initiator", text, remedy));
   const findings = [ok("initiator", "iscsid and multipathd run, and their modules load")];
-  if (volumes.length > 0 && !facts.isConfigured) {
+  if (volumes.length === 0) {
+    return [
+      ...findings,
+      ...blacklists.map(({ text, remedy }) => warning("multipath", text, remedy)),
+    ];
+  }
+  if (!facts.isConfigured) {
     const text = "multipathd lacks END's settings, so I/O fails while no path works";
     const remedy = `rm -f ${multipathConfigPath}; endisk attach ${volumes[0]!.name}`;
     findings.push(error("multipath", text, remedy));
@@ -93,8 +79,8 @@ function judgeVolume({ name, wwn, paths, hasMap, blacklisted }: VolumeFacts): Fi
 }
 
 /** A guest's installer makes partitions. The host's own LVM, as on Proxmox, takes a whole disk. */
-function judgeLvm({ name, wwn }: VolumeFacts): Finding {
+function judgeLvm({ name }: VolumeFacts): Finding {
   const text = `this host's LVM is active in a partition of ${name}, which may be a guest's disk`;
-  const remedy = `editor /etc/lvm/lvm.conf  # if so, put "r|${wwidOf(wwn)}|" first in global_filter`;
+  const remedy = `vgchange -an GROUP; endisk detach ${name}; endisk attach ${name} --guest  # if so`;
   return warning("LVM", text, remedy);
 }

@@ -19,7 +19,8 @@ import {
 } from "./attachments-io.ts";
 import { installBootUnit, removeBootUnit } from "./boot-unit-io.ts";
 import { choosePortals } from "./choose-portals.ts";
-import { connectDisk, disconnectDisk, releaseDisk, requireHostTools } from "./connect-disk-io.ts";
+import { connectDisk, disconnectDisk, releaseDisk } from "./connect-disk-io.ts";
+import { requireHostTools } from "./host-faults-io.ts";
 import { addressesOfThisMachine, type HostMachine, textAt } from "./host-machine-io.ts";
 import { diskOf } from "./iscsi-sessions-io.ts";
 
@@ -33,6 +34,8 @@ export interface AttachDeps {
   readonly host: HostMachine;
   /** The API addresses that the user gave; if there are none, the remembered ones are used. */
   readonly from: readonly string[];
+  /** Whether the user said that a virtual machine uses the disk. It is remembered. */
+  readonly isGuest?: boolean;
   /** The API addresses of the bricks on this machine. */
   findCluster(): readonly string[];
   /** It is called only if the host has no access yet. */
@@ -44,6 +47,7 @@ export interface Attached {
   readonly volume: string;
   readonly device: string;
   readonly initiator: string;
+  readonly isGuest: boolean;
   /** HOST:PORT of the chosen portals, and how many of them are paths of the device by now. */
   readonly portals: readonly string[];
   readonly paths: number;
@@ -55,14 +59,15 @@ export async function attachVolume(deps: AttachDeps, volume: string): Promise<At
   await requireHostTools(host);
   const record = await getAccess(deps, volume);
   const disk = diskOf(record, record.grant);
-  const { paths } = await connectDisk(host, disk);
+  const { initiator, isGuest = false } = record;
+  const { paths } = await connectDisk(host, disk, isGuest ? "guestAcrossBoots" : "host");
   await installBootUnit(host, volume, disk, record.machineId);
   // udev makes the link, and a power failure right after this command must not lose the records.
   await host.run("udevadm", ["settle", `--exit-if-exists=${devicePathOf(disk.wwn)}`]);
   await host.run("sync", ["--file-system", "/etc", "/var/lib"]);
   const portals = disk.portals.map(({ address }) => address);
-  const { initiator } = record;
-  return { volume, device: devicePathOf(disk.wwn), initiator, portals, paths: paths.length };
+  const device = devicePathOf(disk.wwn);
+  return { volume, device, initiator, isGuest, portals, paths: paths.length };
 }
 
 type Granted = Attachment & { readonly grant: AttachGrant };
@@ -75,6 +80,10 @@ export async function getAccess(deps: AttachDeps, volume: string): Promise<Grant
   if (known !== null && known.machineId !== machineIdOf(host)) {
     const message = `${volume} was attached on the machine of which this one is a copy; ${again}`;
     throw new CommandError(exitCode.conflict, message);
+  }
+  // The host may have activated something by now, which only a detach rules out.
+  if (known !== null && deps.isGuest && !known.isGuest) {
+    throw new CommandError(exitCode.conflict, `${volume} is attached without --guest; ${again}`);
   }
   if (known !== null) {
     const apis = from.length > 0 ? from : known.apis;
@@ -91,7 +100,7 @@ export async function getAccess(deps: AttachDeps, volume: string): Promise<Grant
   }
   const apis = [...(from.length > 0 ? from : deps.findCluster())];
   const token = await deps.getToken();
-  const record = { ...(known ?? newCredentials(host)), apis };
+  const record = { isGuest: deps.isGuest, ...(known ?? newCredentials(host)), apis };
   saveAttachment(host, volume, record);
   const reply = await registerHost(apis, record, volume, token);
   if (reply.ok) return saveGrant(host, volume, record, reply.value);

@@ -17,7 +17,9 @@ import { uuid } from "../../../control/state/testing/test-cluster.ts";
 import { exitCode } from "../../exit-codes.ts";
 import { detachVolume, getAccess } from "./attach-volume-io.ts";
 import { attachmentsFolder, readAttachment } from "./attachments-io.ts";
-import { withSettings } from "./iscsi-sessions-io.ts";
+import { connectDisk } from "./connect-disk-io.ts";
+import { namesAt } from "./host-machine-io.ts";
+import { diskOf, withSettings } from "./iscsi-sessions-io.ts";
 
 /** What passes between host and cluster. test/operators/attach.test.ts has the real initiator. */
 
@@ -85,6 +87,24 @@ test("a token takes a volume from no host that uses it at a loopback portal", as
   await assert.rejects(getAccess(deps, "db"), refusal);
   ports.length = 0;
   await getAccess(deps, "db");
+});
+
+test("--guest is remembered, and refused for a disk that the host may have activated", async (t) => {
+  const [{ deps }, { deps: own }] = [await scene(t), await scene(t)];
+  await getAccess({ ...deps, isGuest: true }, "db");
+  assert.equal((await getAccess({ ...deps, isGuest: false }, "db")).isGuest, true);
+  await getAccess(own, "db");
+  await assert.rejects(getAccess({ ...own, isGuest: true }, "db"), /without --guest.*detach db/);
+});
+
+test("a guest's disk gets its udev rule before any other program runs", async (t) => {
+  const { deps } = await scene(t);
+  const record = await getAccess(deps, "db");
+  const run = (program: string) =>
+    assert.fail(`${program} ${namesAt(deps.host, "/run/udev/rules.d")}`);
+  await assert.rejects(connectDisk({ ...deps.host, run }, diskOf(record, record.grant), "guest"), {
+    message: `udevadm 59-endisk-${record.grant.wwn}.rules`,
+  });
 });
 
 test("a brick that lags accepts the secret of a new host", async (t) => {

@@ -20,6 +20,8 @@ const attachment = z.object({
   machineId: z.string(),
   /** The API addresses to ask. */
   apis: z.array(z.string()),
+  /** Whether a virtual machine uses the disk, so that the host activates nothing on it. */
+  isGuest: z.boolean().optional(),
   /** With the chosen portals only. Absent until the cluster has answered. */
   grant: attachGrant.optional(),
 });

@@ -3,7 +3,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoffMs } from "../../../brick/platform/pause.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { exitNotInstalled } from "../run-program-io.ts";
+import { type DiskOwner, removeGuestRule, setDiskOwner } from "./guest-disk-io.ts";
+import { blacklistFault, blacklistLineOf, faultText } from "./host-faults-io.ts";
 import { type HostMachine, sizeBytesOf, textAt } from "./host-machine-io.ts";
 import {
   type Disk,
@@ -39,28 +40,19 @@ const loginWaitMs = 5000;
 const mapMsMax = 120_000;
 const otherPathsMsMax = 10_000;
 const pollMs = 500;
-
-const doctorAdvice = "`endisk doctor --host` looks for the cause";
-const installAdvice =
-  "install open-iscsi and multipath-tools (on RHEL: iscsi-initiator-utils and device-mapper-multipath)";
-
-/** Throws unless open-iscsi is installed and multipathd runs. It changes nothing. */
-export async function requireHostTools({ run }: HostMachine): Promise<void> {
-  const iscsiadm = await run("iscsiadm", ["--version"]);
-  const multipathd = await run("multipathd", ["show", "daemon"]);
-  if (iscsiadm.exit === exitNotInstalled || multipathd.exit === exitNotInstalled) {
-    throw new CommandError(exitCode.failed, `this host lacks a program: ${installAdvice}`);
-  }
-  if (multipathd.exit === 0) return;
-  const advice = "`systemctl enable --now multipathd` (on RHEL, first `mpathconf --enable`)";
-  throw new CommandError(exitCode.failed, `multipathd does not run; start it with ${advice}`);
-}
+/** While there is no map, multipath is asked for the reason at each such poll. */
+const askEveryPolls = 10;
 
 /**
  * Logs in to the disk's portals and returns its map. One portal that answers is enough; a repeated
  * call adds the others. Portals that the disk no longer has are dropped.
  */
-export async function connectDisk(host: HostMachine, disk: Disk): Promise<MultipathMap> {
+export async function connectDisk(
+  host: HostMachine,
+  disk: Disk,
+  owner: DiskOwner,
+): Promise<MultipathMap> {
+  await setDiskOwner(host, disk.wwn, owner);
   await registerWwn(host, disk.wwn);
   await writeRecords(host, disk);
   await awaitSessions(host, disk);
@@ -90,20 +82,31 @@ async function awaitSessions(host: HostMachine, disk: Disk): Promise<void> {
   if (count > 0) return;
   const portals = disk.portals.map(({ address }) => address).join(", ");
   const message = `cannot log in at any portal (${portals}): ${why ?? "no answer"}`;
-  throw new CommandError(exitCode.unavailable, `${message}; ${doctorAdvice}`);
+  throw new CommandError(exitCode.unavailable, `${message}; check the firewalls, and iscsid's log`);
 }
 
 async function awaitMap(host: HostMachine, disk: Disk): Promise<MultipathMap> {
+  let polls = 0;
   const count = await awaitPaths(mapMsMax, async () => {
     const devices = liveSessions(host, disk).map(({ blockDevice }) => blockDevice ?? "");
     await requireWwn(host, disk, devices);
     const paths = findMap(host, disk.wwn)?.paths ?? [];
+    if (paths.length === 0 && ++polls % askEveryPolls === 0) await requireVisible(host, devices);
     return [devices.filter((device) => paths.includes(device)).length, devices.length];
   });
   const map = findMap(host, disk.wwn);
   if (count > 0 && map !== undefined) return map;
   const message = "the host is logged in, but multipathd makes no device";
-  throw new CommandError(exitCode.failed, `${message}; ${doctorAdvice}`);
+  throw new CommandError(exitCode.failed, `${message}; see its log, and \`multipath -d -v3\``);
+}
+
+/** Throws if multipath's blacklist hides all of the paths. */
+async function requireVisible(host: HostMachine, devices: readonly string[]): Promise<void> {
+  // multipath also calls a path blacklisted that udev has not examined yet.
+  if ((await host.run("udevadm", ["settle", "--timeout=5"])).exit !== 0) return;
+  const lines = await Promise.all(devices.map((name) => name && blacklistLineOf(host, name)));
+  if (!lines[0] || !lines.every(Boolean)) return;
+  throw new CommandError(exitCode.conflict, faultText(blacklistFault(lines[0])));
 }
 
 /** Waits long for the first path to be ready, and briefly for the others. Returns their number. */
@@ -149,9 +152,10 @@ export async function growDisk(host: HostMachine, disk: Disk, map: MultipathMap)
  * Removes the disk's map, or throws with `exitCode.inUse` and changes nothing.
  *
  * `discardsQueued` first fails the I/O that waits for a path, even if the disk is in use. It is for
- * a host whose access is gone: its programs and `umount` would wait for ever.
+ * a host whose access is gone: its programs and `umount` would wait for ever. A caller that offers
+ * no such choice leaves it out.
  */
-export async function releaseDisk(host: HostMachine, disk: Disk, discardsQueued = false) {
+export async function releaseDisk(host: HostMachine, disk: Disk, discardsQueued?: boolean) {
   const map = findMap(host, disk.wwn);
   const sessions = sessionsOf(host, disk);
   if (map !== undefined && discardsQueued) await setQueueing(host, map, false);
@@ -163,7 +167,7 @@ export async function releaseDisk(host: HostMachine, disk: Disk, discardsQueued 
         )
       : await userOfMap(host, map);
   if (user !== null) {
-    const isQueueing = !discardsQueued && !sessions.some(({ isLoggedIn }) => isLoggedIn);
+    const isQueueing = discardsQueued === false && !sessions.some(({ isLoggedIn }) => isLoggedIn);
     const advice = ". No path works, so its I/O waits; --discard-queued makes that I/O fail";
     throw new CommandError(
       exitCode.inUse,
@@ -194,4 +198,5 @@ export async function disconnectDisk(host: HostMachine, disk: Disk): Promise<voi
   await dropPortals(host, disk, []);
   // multipathd may have made the map again before its paths were gone.
   await releaseDisk(host, disk);
+  removeGuestRule(host, disk.wwn);
 }

@@ -10,6 +10,15 @@ export interface HostMachine {
   readonly run: RunProgram;
   /** Where its root file system is visible to this process: "/" on the machine itself. */
   readonly root: string;
+  /** multipath's `config_dir`, if that is not the usual one. */
+  readonly multipathFolder?: string;
+  /** The machine as iscsid sees it, which may run in a container. */
+  enterIscsid?(): HostMachine;
+}
+
+/** Where iscsiadm and its records are. */
+export function iscsiHostOf(host: HostMachine): HostMachine {
+  return host.enterIscsid?.() ?? host;
 }
 
 /** The IP addresses of this process's network namespace. */

@@ -4,7 +4,14 @@ import type { AttachGrant } from "../../../control/api/attach-protocol.ts";
 import type { HostCredentials } from "../../../control/api/client/attach-client-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { outputOf } from "../run-program-io.ts";
-import { type HostMachine, namesAt, removeDraft, replaceFile, textAt } from "./host-machine-io.ts";
+import {
+  type HostMachine,
+  iscsiHostOf,
+  namesAt,
+  removeDraft,
+  replaceFile,
+  textAt,
+} from "./host-machine-io.ts";
 import { runUnlocked } from "./iscsiadm-io.ts";
 
 /**
@@ -108,8 +115,9 @@ export function writeRecords(host: HostMachine, disk: Disk): Promise<void> {
         throw new CommandError(exitCode.failed, message);
       }
       // `iscsiadm -v SECRET` would show the secret in the process list.
-      const text = withSettings(textAt(host, record.path), disk);
-      replaceFile(host, record.path, text, { mode: 0o600, draftFolder: record.folder });
+      const iscsiHost = iscsiHostOf(host);
+      const text = withSettings(textAt(iscsiHost, record.path), disk);
+      replaceFile(iscsiHost, record.path, text, { mode: 0o600, draftFolder: record.folder });
     }
   });
 }
@@ -131,7 +139,8 @@ export function withSettings(record: string, { initiator, secret }: Disk): strin
 }
 
 /** The node records lie in FOLDER/nodes/TARGET/HOST,PORT,TAG/IFACE. */
-function recordsOf(host: HostMachine, disk: Disk) {
+function recordsOf(machine: HostMachine, disk: Disk) {
+  const host = iscsiHostOf(machine);
   return recordFolders.flatMap((folder) =>
     namesAt(host, `${folder}/nodes/${disk.target}`).flatMap((name) => {
       const path = `${folder}/nodes/${disk.target}/${name}/${ifaceOf(disk)}`;
@@ -187,7 +196,8 @@ export async function dropPortals(host: HostMachine, disk: Disk, kept: readonly 
   }
   await oneAtATime(async () => {
     // A draft holds the secret too.
-    for (const folder of recordFolders) removeDraft(host, `${folder}/${ifaceOf(disk)}`);
+    for (const folder of recordFolders)
+      removeDraft(iscsiHostOf(host), `${folder}/${ifaceOf(disk)}`);
     for (const { portal } of recordsOf(host, disk).filter(isDropped)) {
       const node = [...nodeArguments(disk), "-p", portal];
       await outputOf(runUnlocked(host), "iscsiadm", [...node, "-o", "delete"]);

@@ -2,7 +2,7 @@ import { rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RunProgram } from "../run-program-io.ts";
-import type { HostMachine } from "./host-machine-io.ts";
+import { type HostMachine, iscsiHostOf } from "./host-machine-io.ts";
 
 /**
  * iscsiadm locks open-iscsi's records by making a hard link. If it is killed meanwhile, the link
@@ -15,7 +15,8 @@ const lockHeldMsMax = 15_000;
 const pollMs = 100;
 
 /** Runs the host's programs, each after any abandoned lock of open-iscsi is gone. */
-export function runUnlocked({ run, root }: HostMachine): RunProgram {
+export function runUnlocked(host: HostMachine): RunProgram {
+  const { root } = iscsiHostOf(host);
   const path = join(root, lockPath);
   const takenAt = () => statSync(path, { throwIfNoEntry: false })?.ctimeMs;
   return async (...call) => {
@@ -24,6 +25,6 @@ export function runUnlocked({ run, root }: HostMachine): RunProgram {
       if (performance.now() > endMs) rmSync(path, { force: true });
       else await sleep(pollMs);
     }
-    return run(...call);
+    return iscsiHostOf(host).run(...call);
   };
 }

@@ -1,3 +1,4 @@
+import { basename, dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   multipathConfig,
@@ -6,7 +7,9 @@ import {
 } from "../../../control/api/hosts/multipath-config.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { outputOf } from "../run-program-io.ts";
+import { blacklistFaults, faultText } from "./host-faults-io.ts";
 import { type HostMachine, namesAt, replaceFile, textAt } from "./host-machine-io.ts";
+import { hasEndSettings } from "./multipath-settings.ts";
 
 /** The device that multipathd makes of a volume's paths. */
 
@@ -40,14 +43,33 @@ function mapName(host: HostMachine, blockDevice: string): string {
   return textAt(host, `/sys/block/${blockDevice}/dm/name`);
 }
 
-/** Makes multipathd claim the disk from its first path on. An edited configuration file stays. */
+/** Makes multipathd claim the disk from its first path on. */
 export async function registerWwn(host: HostMachine, wwn: string): Promise<void> {
-  if (textAt(host, multipathConfigPath) === "") {
-    replaceFile(host, multipathConfigPath, multipathConfig);
+  await configureMultipath(host);
+  await outputOf(host.run, "multipath", ["-a", wwidOf(wwn)]).catch(async (error: unknown) => {
+    // multipath refuses a blacklisted WWID without a word.
+    const [fault] = await blacklistFaults(host);
+    throw fault ? new CommandError(exitCode.conflict, faultText(fault)) : error;
+  });
+}
+
+/** Without END's settings, I/O would fail while no path works. An edited file stays. */
+async function configureMultipath(host: HostMachine): Promise<void> {
+  const folder = host.multipathFolder ?? dirname(multipathConfigPath);
+  const path = join(folder, basename(multipathConfigPath));
+  let why = `it does not find them in ${path}`;
+  try {
+    if (textAt(host, path) === "") replaceFile(host, path, multipathConfig);
+  } catch (error) {
+    // A host with a read-only /etc may have the settings in a file of its own.
+    why = `${path} cannot be written (${(error as NodeJS.ErrnoException).code})`;
   }
-  const { stdout } = await host.run("multipathd", ["show", "config"]);
-  if (!stdout.includes('"ENDISK"')) await outputOf(host.run, "multipathd", ["reconfigure"]);
-  await outputOf(host.run, "multipath", ["-a", wwidOf(wwn)]);
+  if (hasEndSettings((await host.run("multipathd", ["show", "config"])).stdout)) return;
+  if (!hasEndSettings(await outputOf(host.run, "multipath", ["-t"]))) {
+    const advice = "add END's `device` section to multipath.conf";
+    throw new CommandError(exitCode.conflict, `multipath lacks END's settings: ${why}; ${advice}`);
+  }
+  await outputOf(host.run, "multipathd", ["reconfigure"]);
 }
 
 export async function unregisterWwn(host: HostMachine, wwn: string): Promise<void> {

@@ -132,6 +132,13 @@ controller:
 
 # The node plugin. Nodes need open-iscsi and multipath-tools.
 node:
+  # How often each file system is trimmed, which frees the space of deleted files: as in 12h, or off.
+  trimEvery: 1d
+  # The node's folders that are searched for iscsiadm, multipath and others, before /usr/sbin,
+  # /usr/bin and /sbin. These two are for Talos and NixOS.
+  programPath: [/usr/local/sbin, /run/current-system/sw/bin]
+  # multipath's config_dir on the nodes. The plugin writes endisk.conf there.
+  multipathDir: /etc/multipath/conf.d
   nodeSelector: {}
   tolerations:
     - operator: Exists

@@ -21,7 +21,7 @@ import {
 import { sayNote } from "../../command-line/output-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 
-type AttachOptions = AdminOptions & { from?: string; tokenFile?: string };
+type AttachOptions = AdminOptions & { from?: string; tokenFile?: string; guest?: boolean };
 
 const attachHelp = `
 It needs root, systemd, open-iscsi and multipath-tools. Example:
@@ -42,6 +42,7 @@ export function addAttach(endisk: Command): void {
       `a brick's machine, or its API port if that is not ${apiPortDefault}`,
     )
     .option("--token-file <FILE>", "file with the token (default: ask, or read standard input)")
+    .option("--guest", "a virtual machine uses it: activate none of its partitions, LVM or md here")
     .addHelpText("after", attachHelp)
     .action(attach);
 
@@ -90,6 +91,7 @@ async function attach(given: string, options: AttachOptions): Promise<void> {
   const deps = {
     host: await thisHost("attach"),
     from,
+    isGuest: options.guest ?? false,
     findCluster: () => {
       if (options.api || bricksHere(options).length > 0) return findCluster(options).addresses;
       throw new UsageError("no brick runs on this machine: name one with --from ADDRESS");
@@ -136,16 +138,19 @@ async function thisHost(command: string): Promise<HostMachine> {
   return host;
 }
 
-function attachedText({ volume, device, portals, paths }: Attached): string {
+function attachedText({ volume, device, isGuest, portals, paths }: Attached): string {
   const some = `${paths} of ${portals.length} paths so far, the others follow when their bricks answer`;
   const all = paths < portals.length ? some : counted(paths, "path");
+  const head = `${volume} is ${device}, ${all}; it returns after a reboot`;
+  if (isGuest) return `${head}\nIt is a guest's disk, so this host activates nothing on it.`;
   return [
-    `${volume} is ${device}, ${all}; it returns after a reboot`,
+    head,
     "",
     "Only if the volume is new, make a file system:",
     `  mkfs.ext4 ${device}`,
     "To mount it at each boot, add this line to /etc/fstab:",
     `  ${device} /mnt/${volume} auto _netdev,nofail,x-systemd.device-timeout=0 0 2`,
     `Then: systemctl daemon-reload && mount --mkdir /mnt/${volume}`,
+    "For a virtual machine's disk, detach it, and attach it with --guest.",
   ].join("\n");
 }

@@ -38,6 +38,10 @@ spec:
             {{- end }}
             - --driver-name={{ .Values.driverName }}
             - --node-name=$(NODE_NAME)
+            {{- /* YAML reads a bare off as false. */}}
+            - --trim-every={{ .Values.node.trimEvery | default "off" }}
+            - {{ print "--program-path=" (join ":" .Values.node.programPath) | quote }}
+            - {{ print "--multipath-dir=" .Values.node.multipathDir | quote }}
           env:
             - name: NODE_NAME
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }

@@ -1,0 +1,44 @@
+import { wwnPrefix } from "../../../brick/cluster/wwn.ts";
+import { wwidOf } from "../../../control/api/hosts/multipath-config.ts";
+
+/** Reads the settings that `multipathd show config` and `multipath -t` print. */
+
+function sectionOf(config: string, name: string): string {
+  return new RegExp(`^${name} \\{$(.*?)^\\}`, "ms").exec(config)?.[1] ?? "";
+}
+
+export function hasEndSettings(config: string): boolean {
+  return sectionOf(config, "devices").includes('"ENDISK"');
+}
+
+/** A path of some volume. Its name is one that a rule for the host's own disks hardly covers. */
+const samplePath: Record<string, string> = {
+  devnode: "sdx",
+  wwid: wwidOf(wwnPrefix.padEnd(32, "0")),
+  vendor: "ENDISK",
+  product: "END DISK",
+  protocol: "scsi:iscsi",
+};
+
+/** The blacklist's rule that would hide a new volume. Only multipath can judge a real path. */
+export function ruleAgainstVolumes(config: string): string | undefined {
+  const matching = (section: string) =>
+    (sectionOf(config, section).match(/device \{.*?^\s*\}|\w+ "[^\n]*"/gms) ?? [])
+      .filter((rule) => [...rule.matchAll(/(\w+) "(!?)(.*)"/g)].every(matchesSample))
+      .map((rule) => rule.replaceAll(/\s+/g, " "));
+  const kindOf = (rule: string) => rule.split(" ")[0];
+  // multipath.conf(5): an exception lifts only a rule of its own kind.
+  const lifted = matching("blacklist_exceptions").map(kindOf);
+  return matching("blacklist").find((rule) => !lifted.includes(kindOf(rule)));
+}
+
+function matchesSample([, key = "", negation, pattern = ""]: RegExpExecArray): boolean {
+  const value = samplePath[key];
+  try {
+    const expression = new RegExp(pattern === "*" ? ".*" : pattern);
+    return value !== undefined && expression.test(value) === (negation === "");
+  } catch {
+    // POSIX allows some expressions that JavaScript does not.
+    return false;
+  }
+}
