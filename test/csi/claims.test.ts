@@ -116,6 +116,8 @@ test("a deleted claim comes back with its data, and never beside a newer volume"
   await csi.create("pvc-bystander", claim("blog/other"));
   await write(volumeId, "posts");
   const original = await manifests(cluster, "manifest blog db");
+  assert.equal(original[0].spec.persistentVolumeReclaimPolicy, "Retain");
+  original[0].spec.persistentVolumeReclaimPolicy = "Delete";
   await csi.calls.DeleteVolume({ volumeId });
   assert.match(await endisk("volume list --deleted"), /pvc-first .* blog\/db/);
   const empty = await csi.create("pvc-empty", claim("blog/db"));
@@ -124,7 +126,7 @@ test("a deleted claim comes back with its data, and never beside a newer volume"
   await assert.rejects(endisk("claim undelete blog"), /several volumes/);
   await assert.rejects(endisk(`claim undelete blog --since ${Date.now() + 60_000}`), /found no/);
   for (const _ of ["first", "repeated"]) {
-    assert.deepEqual(await manifests(cluster, "undelete blog --except pvc-empty"), original);
+    assert.deepEqual(await manifests(cluster, `undelete blog --except ${empty}`), original);
   }
   assert.equal(await read(volumeId), "posts");
   await nodeA.publish(csi, volumeId);
@@ -197,6 +199,7 @@ test("an empty cluster gets a namespace's newest backups, and none of other proj
   assert.deepEqual(await manifests(next, "restore shop"), items);
   assert.equal(await readThere(), "new");
 
+  await assert.rejects(endisk("claim undelete shop vm", next), /found no deleted volume/);
   const restored = await next.show("pvc-db");
   assert.partialDeepStrictEqual(restored, {
     ...{ copies: 3, compress: true, encrypted: false, access: "nobody" },

@@ -225,7 +225,7 @@ export const volumeRoutes = {
     summary: "Set or remove labels of a volume; the others stay",
     role: "operator",
     forProjects: true,
-    commands: ["volume label"],
+    commands: ["volume label", "claim undelete"],
     input: z.object({
       name,
       set: labelsField,

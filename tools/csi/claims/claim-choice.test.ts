@@ -5,13 +5,19 @@ import { newestOfClaims, ofOneCluster, refuseStale } from "./claim-choice.ts";
 function backup(claim: string, name: string, day: number, clusterId = "old") {
   const at = new Date(Date.UTC(2026, 0, day)).toISOString();
   const labels = { "kubernetes/claim": claim };
-  return { name, labels, at, clusterId, volumeUuid: `${clusterId} ${name}` };
+  return { name, labels, at, clusterId, uuid: `${clusterId} ${name}` };
 }
 
 test("a claim gets its newest backup, unless another of its volumes has a recent one", () => {
   const all = [backup("db", "first", 6), backup("db", "second", 9), backup("db", "second", 8)];
   assert.deepEqual(newestOfClaims(all), [all[1]]);
   assert.throws(() => newestOfClaims([...all, backup("db", "first", 7)]), /second.*\n.*first/);
+});
+
+test("a restored volume is a rival of its original, although it has the same name", () => {
+  const original = backup("db", "a", 8);
+  const restored = { ...backup("db", "a", 9), uuid: "restored" };
+  assert.throws(() => newestOfClaims([original, restored]), /\(restored\).*\n.*\(old a\)/);
 });
 
 test("a claim whose backups ended long before the others' needs a decision", () => {

@@ -13,6 +13,8 @@ import { CommandError, exitCode } from "../../exit-codes.ts";
 export interface Candidate {
   /** The volume's name, which a restore keeps. */
   readonly name: string;
+  /** The volume's uuid. A restored volume has a new one. */
+  readonly uuid: string;
   readonly labels?: Labels | undefined;
   /** When the volume is known to have existed, in ISO 8601. */
   readonly at: string;
@@ -35,13 +37,15 @@ function newestOfEach<Item extends Candidate>(
 
 /** Throws a CommandError that lists the candidates, if there are any. */
 export function refuseAny(candidates: readonly Candidate[], why: string): void {
-  const lines = candidates.map((it) => printable(`  ${claimOf(it)}: volume ${it.name}, ${it.at}`));
+  const lines = candidates.map((it) =>
+    printable(`  ${claimOf(it)}: volume ${it.name} (${it.uuid}), ${it.at}`),
+  );
   if (lines.length > 0) throw new CommandError(exitCode.conflict, [`${why}:`, ...lines].join("\n"));
 }
 
 /** Newest first. A retained volume, or the empty one of a claim made again, may be the newer. */
 export function newestOfClaims<Item extends Candidate>(all: readonly Item[]): Item[] {
-  const volumes = newestOfEach(all, ({ name }) => name);
+  const volumes = newestOfEach(all, ({ uuid }) => uuid);
   const rivals = [...Map.groupBy(volumes, claimOf).values()]
     .map((own) => own.filter((volume) => isRecent(volume, own[0]!)))
     .filter((recent) => recent.length > 1);
@@ -60,11 +64,11 @@ export function refuseStale(newestFirst: readonly Candidate[]): void {
 }
 
 /** Backups of `liveUuids` raise no doubt: this cluster soon backs up what it has restored. */
-export function ofOneCluster<Item extends Candidate & Pick<Backup, "clusterId" | "volumeUuid">>(
+export function ofOneCluster<Item extends Candidate & Pick<Backup, "clusterId">>(
   backups: readonly Item[],
   liveUuids: readonly string[],
 ): readonly Item[] {
-  const lost = backups.filter(({ volumeUuid }) => !liveUuids.includes(volumeUuid));
+  const lost = backups.filter(({ uuid }) => !liveUuids.includes(uuid));
   const clusters = newestOfEach(lost, ({ clusterId }) => clusterId);
   if (clusters.length === 0) return backups;
   if (clusters.length === 1) return backups.filter((it) => it.clusterId === clusters[0]!.clusterId);

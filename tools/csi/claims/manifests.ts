@@ -3,7 +3,11 @@ import type { Volume } from "../../../control/api/resources/cluster-resources.ts
 import type { Claim } from "./claim-labels.ts";
 
 /** A PersistentVolume and its claim. Each names the other, so neither can bind to a third. */
-export function manifestsOf(volume: Volume, claim: Claim, driver: string): object[] {
+export function manifestsOf(
+  volume: Volume,
+  claim: Claim,
+  { driver, isRetained }: { driver: string; isRetained: boolean },
+): object[] {
   const { namespace, name, format, accessModes, mountOptions, volumeClass } = claim;
   const size = { storage: `${volume.sizeBytes / MiB}Mi` };
   const common = {
@@ -23,7 +27,9 @@ export function manifestsOf(volume: Volume, claim: Claim, driver: string): objec
         capacity: size,
         claimRef: { namespace, name },
         mountOptions,
-        persistentVolumeReclaimPolicy: volumeClass.reclaimPolicy ?? "Retain",
+        persistentVolumeReclaimPolicy: isRetained
+          ? "Retain"
+          : (volumeClass.reclaimPolicy ?? "Retain"),
         csi: { driver, volumeHandle: volume.uuid, ...(format !== "block" && { fsType: format }) },
       },
     },

@@ -13,6 +13,8 @@ export const labelKeys = {
   source: "csi/source",
   /** Marks a snapshot that was made as a group, even if of one volume. */
   group: "csi/group",
+  /** When `endisk claim undelete` brought the volume back, in ISO 8601. */
+  undeleted: "csi/undeleted",
 } as const;
 
 const nameBytesMax = 128;

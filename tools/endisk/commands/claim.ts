@@ -25,8 +25,8 @@ import { driverNameSchema, withDriverName } from "./csi.ts";
 import { waitForRestore } from "./wait-for-job.ts";
 
 /**
- * Gives Kubernetes its claims back. Each command chooses and checks all claims first, then makes
- * one change for each, and prints last. A repeat finds those changes, and prints the same.
+ * Gives Kubernetes its claims back. Each command chooses and checks all claims first, then
+ * changes them, and prints last. A repeat finds those changes, and prints the same.
  */
 
 interface ClaimOptions extends AdminOptions {
@@ -44,6 +44,9 @@ interface ClaimOptions extends AdminOptions {
 
 type Request = ReturnType<typeof requestIn>;
 
+/** For so long, `claim undelete` prints the manifests of an undeleted volume again. */
+const repeatMsMax = 3_600_000;
+
 export function addClaim(endisk: Command): void {
   const claim = withExamples(
     endisk.command("claim").description("Bring back Kubernetes' claims, and print their manifests"),
@@ -53,11 +56,11 @@ export function addClaim(endisk: Command): void {
   const add = (verb: string, volumesFor: (request: Request) => Promise<Volume[]>) =>
     withDriverName(withClusterOptions(claim.command(`${verb} <NAMESPACE> [CLAIM...]`)))
       .option("--project <PROJECT>", "the project of the CSI driver", "kubernetes")
-      .option("--except <VOLUME,...>", "leave out these volumes")
+      .option("--except <VOLUME,...>", "leave out these volumes, by name or uuid")
       .option("--class <NAME>", "the StorageClass in the manifests (default: each claim's own)")
       .action(async (namespace: string, names: string[], options: ClaimOptions) => {
         const request = requestIn(namespace, names, options);
-        await printManifests(request, await volumesFor(request));
+        await printManifests(request, await volumesFor(request), verb === "manifest");
       });
   add("restore", restore)
     .description("Restore the newest backups of a namespace's claims, and print their manifests")
@@ -65,7 +68,7 @@ export function addClaim(endisk: Command): void {
     .option("--cluster <ID>", "the cluster that made the backups, if there are several")
     .option("--since <TIME>", "ignore older backups, as in 3d or 2026-12-24")
     .option("--at <TIME>", "ignore newer backups")
-    .option("--force", "begin even if the data do not seem to fit")
+    .option("--force", "begin even if the data do not seem to fit, or some backups are unreadable")
     .option("--wait", "print only when all data have arrived");
   add("undelete", undelete)
     .description("Undelete the volumes of a namespace's claims, and print their manifests")
@@ -79,7 +82,9 @@ function requestIn(namespace: string, names: readonly string[], options: ClaimOp
   const sinceMs = parseOptional("--since", options.since, pastTimeSchema) ?? 0;
   const atMs = parseOptional("--at", options.at, pastTimeSchema) ?? Infinity;
   const project = parseOption("--project", options.project, projectName);
-  const except = options.except?.split(",").map((it) => parseOption("--except", it, volumeName));
+  const except = options.except
+    ?.split(",")
+    .map((it) => clientId.safeParse(it).data ?? parseOption("--except", it, volumeName));
   return {
     options,
     project,
@@ -90,11 +95,11 @@ function requestIn(namespace: string, names: readonly string[], options: ClaimOp
     driver: parseOption("--driver-name", options.driverName, driverNameSchema),
     isInTime: ({ at }: Candidate) => Date.parse(at) >= sinceMs && Date.parse(at) <= atMs,
     // Any tenant can give its volumes the labels of a claim, but not the driver's project.
-    isMeant: (volume: Pick<Volume, "name" | "project" | "labels">) =>
+    isMeant: (volume: Pick<Volume, "name" | "uuid" | "project" | "labels">) =>
       volume.project === project &&
       volume.labels?.[claimKeys.namespace] === namespace &&
       (names.length === 0 || names.includes(volume.labels[claimKeys.claim]!)) &&
-      !except?.includes(volume.name),
+      !except?.some((it) => it === volume.name || it === volume.uuid),
   };
 }
 
@@ -103,10 +108,18 @@ async function restore(request: Request): Promise<Volume[]> {
   const repository = await chosenRepository("--from", options.from, options);
   const all = (await ask(options, "GET /v1/backups", { repository })).items;
   if (all.some(({ digest }) => digest === "")) {
-    sayNote(`some backups are unreadable, and may be of ${namespace}; see \`endisk backup list\``);
+    const what = `some backups are unreadable, and may be the newest of ${namespace}`;
+    const how = "see `endisk backup list`, and give --force to restore the readable ones";
+    if (!options.force) throw new CommandError(exitCode.conflict, `${what}: ${how}`);
+    sayNote(what);
   }
   const backups = all
-    .map((backup) => ({ ...backup, name: backup.volume, at: backup.takenAt }))
+    .map((backup) => ({
+      ...backup,
+      name: backup.volume,
+      uuid: backup.volumeUuid,
+      at: backup.takenAt,
+    }))
     .filter((it) => request.isMeant(it) && request.isInTime(it))
     .filter((it) => it.clusterId === (clusterId ?? it.clusterId));
   const live = await liveVolumes(request);
@@ -143,19 +156,25 @@ async function undelete(request: Request): Promise<Volume[]> {
     .filter((it) => request.isMeant(it) && request.isInTime(it));
   const live = await liveVolumes(request);
   refuseOccupied(live, deleted);
-  // A volume with this label was never deleted, so Kubernetes still has its objects.
-  const returned = live.filter(({ labels }) => labels![labelKeys.request] === undefined);
+  // Kubernetes has the objects of other live volumes, and a manifest would undo changes to them.
+  const returned = live.filter(
+    ({ labels }) => Date.now() - Date.parse(labels![labelKeys.undeleted] ?? "") < repeatMsMax,
+  );
   for (const { claim } of live.filter((volume) => !returned.includes(volume))) {
     sayNote(
       `the volume of ${claim} is not deleted; \`endisk claim manifest\` prints its manifests`,
     );
   }
   const volumes: Volume[] = [];
-  for (const { uuid } of choose(request, [...deleted, ...returned], "deleted volume")) {
+  for (const chosen of choose(request, [...deleted, ...returned], "deleted volume")) {
+    const earlier = returned.find(({ uuid }) => uuid === chosen.uuid);
+    if (!earlier)
+      await ask(options, "POST /v1/deleted-volumes/{volume}/restore", { volume: chosen.uuid });
+    const set = { [labelKeys.undeleted]: new Date().toISOString() };
     volumes.push(
-      returned.find((volume) => volume.uuid === uuid) ??
-        (await ask(options, "POST /v1/deleted-volumes/{volume}/restore", { volume: uuid })),
+      earlier ?? (await ask(options, "POST /v1/volumes/{name}/label", { name: chosen.uuid, set })),
     );
+    sayNote(`claim ${claimOf(chosen)} ${earlier ? "was undeleted earlier" : "is undeleted"}`);
   }
   return volumes;
 }
@@ -196,7 +215,12 @@ function claimFor(request: Request, { name, labels }: Pick<Candidate, "name" | "
   }
 }
 
-async function printManifests(request: Request, volumes: readonly Volume[]): Promise<void> {
+/** `isRetained` is for volumes whose reclaim policy may have been changed to keep them. */
+async function printManifests(
+  request: Request,
+  volumes: readonly Volume[],
+  isRetained: boolean,
+): Promise<void> {
   const { options, driver } = request;
   const { problems } = (await ask(options, "GET /v1/status")).health;
   for (const { code, what, advice } of problems) {
@@ -204,7 +228,7 @@ async function printManifests(request: Request, volumes: readonly Volume[]): Pro
   }
   const items = volumes
     .toSorted((a, b) => (a.name < b.name ? -1 : 1))
-    .flatMap((volume) => manifestsOf(volume, claimFor(request, volume), driver));
+    .flatMap((volume) => manifestsOf(volume, claimFor(request, volume), { driver, isRetained }));
   const list = { apiVersion: "v1", kind: "List", items };
   print(options, list, () => printableJson(list));
 }
