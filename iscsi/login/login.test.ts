@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkIdle } from "../connection.ts";
-import { isSmallLogin } from "../session/admission.ts";
 import { settled, TestInitiator, testPortalGroup, textOf } from "../testing/initiator.ts";
 import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
 import {
@@ -308,16 +307,6 @@ test("the length of a login is limited, in bytes and in requests", () => {
     patient.takeAnswer(loginResponse);
   }
   assert.equal(answers, loginRequestsMax + 1);
-});
-
-test("the text of all requests of a login counts together, as the portal remembers it", () => {
-  const initiator = new TestInitiator(oneDisk());
-  const stage = { currentStage: 1, isid: Buffer.from("800000000001", "hex") };
-  initiator.sendLogin([name, ["TargetName", target]], stage);
-  assert.ok(isSmallLogin(initiator.connection));
-  for (let at = 0; at < 20; at += 1) initiator.sendLogin([[`X-${at}`, "y".repeat(250)]], stage);
-  assert.equal(initiator.connection.closing, null);
-  assert.ok(!isSmallLogin(initiator.connection));
 });
 
 test("a long login response is sent in parts, and the stage changes with the last", () => {

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
-import { connectionToEvict, sessionRefusal } from "./admission.ts";
+import { TestInitiator, testPortalGroup } from "../testing/initiator.ts";
+import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
+import { connectionToEvict, isSmallLogin, sessionRefusal } from "./admission.ts";
 import { type ConnectionLimits, connectionLimitsFor } from "./connection-limits.ts";
 import type { Connection, Session } from "./session-state.ts";
 
@@ -86,6 +88,24 @@ test("small logins use the free places of sessions, until they grow", () => {
     login!.textBytes = 5000;
   }
   assert.equal(connectionToEvict(open, limits, 0), growing[0]);
+});
+
+test("the text of all requests of a login counts together, as the portal remembers it", () => {
+  const initiator = new TestInitiator(
+    testPortalGroup(memoryDirectory([new MemoryVolume("disk", MiB)])),
+  );
+  const stage = { currentStage: 1, isid: Buffer.from("800000000001", "hex") };
+  initiator.sendLogin(
+    [
+      ["InitiatorName", "iqn.2026-11.test:a"],
+      ["TargetName", "iqn.2026-11.endisk:disk"],
+    ],
+    stage,
+  );
+  assert.ok(isSmallLogin(initiator.connection));
+  for (let at = 0; at < 20; at += 1) initiator.sendLogin([[`X-${at}`, "y".repeat(250)]], stage);
+  assert.equal(initiator.connection.closing, null);
+  assert.ok(!isSmallLogin(initiator.connection));
 });
 
 test("connections that linger after a refusal are evicted before another address's login", () => {

@@ -47,8 +47,8 @@ export const nodePluginMutants: readonly Mutant[] = [
     {
       name: "csi node: an e2fsck that was killed counts as a repair",
       file: "tools/csi/node/repair.ts",
-      text: "exit !== null && ",
-      instead: "",
+      text: 'throw unfinished("e2fsck", said)',
+      instead: "return",
       scenario: "only a marked ext4 is checked, and it is refused unless e2fsck has finished",
     },
   ]),

@@ -4,8 +4,8 @@ import type { NodeDeps, VolumeRecord } from "./node-state-io.ts";
 
 /**
  * An ext4 that has met one error stays marked until e2fsck has checked it, and cannot grow. With
- * -p, e2fsck makes only repairs that lose nothing. It clears the mark last, so a check that is
- * killed begins again, and it refuses a device that is mounted or that another e2fsck has open.
+ * -p, e2fsck makes only repairs that need no choice. It clears the mark last, so a killed
+ * check begins again, and it refuses a device that is mounted or that another e2fsck has open.
  */
 
 /** An error that aborted the journal is noted only there, until the next mount. */
@@ -18,15 +18,25 @@ const exitErrorsLeft = 4;
 /** Throws if the unmounted ext4 on `device` is marked with errors and stays so. */
 export async function repairExt4(deps: NodeDeps, { id, grant }: VolumeRecord, device: string) {
   const header = await deps.run("dumpe2fs", ["-h", device]);
+  if (header.exit === null) throw unfinished("dumpe2fs", header.stderr);
   if (header.exit === 0 && !errorMark.test(header.stdout)) return;
   deps.log(`volume ${id} is marked with errors, so e2fsck checks it`);
   const options = { timeoutMs: checkMsMax };
   const { exit, stdout, stderr } = await deps.run("e2fsck", ["-p", "-f", device], options);
   const said = `${stdout} ${stderr}`.replaceAll(/\s+/g, " ").trim().slice(-400);
-  if (exit !== null && exit < exitErrorsLeft) return deps.log(`volume ${id} was repaired: ${said}`);
+  if (exit === null) throw unfinished("e2fsck", said);
+  if (exit < exitErrorsLeft) return deps.log(`volume ${id} was repaired: ${said}`);
   const command = `\`e2fsck -f ${devicePathOf(grant.wwn)}\``;
   const advice = `take a snapshot, and run ${command} in the plugin's pod on ${deps.identity.name}`;
   const message =
     "the file system has errors that `e2fsck -p` did not repair, so it is not mounted";
   throw new CsiError("FAILED_PRECONDITION", `${message}; ${advice}. It said: ${said}`);
+}
+
+/** A program that timed out or was killed says nothing about the file system. */
+function unfinished(program: string, said: string): CsiError {
+  return new CsiError(
+    "UNAVAILABLE",
+    `${program} did not finish, so the volume is not mounted: ${said}`,
+  );
 }

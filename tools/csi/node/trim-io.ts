@@ -12,8 +12,8 @@ import { type NodeDeps, readRecord, recordedIds, saveRecord } from "./node-state
  * know when another one last did that. So it trims a volume soon after staging, then once in each
  * period, and briefly before unstaging, which serves pods that live for seconds.
  *
- * One trim runs at a time. It begins at a random place and wraps around, so that trims that are
- * always cut short still reach every part.
+ * One periodic trim runs at a time. Each trim begins at a random place and wraps around, so that
+ * trims that are always cut short still reach every part.
  */
 
 const lookEveryMs = 60_000;
@@ -22,8 +22,8 @@ const lastTrimMsMax = 5000;
 /** A killed fstrim ends once the cluster has answered its present request. */
 const stopMsMax = 10_000;
 
-let queue: Promise<unknown> = Promise.resolve();
-let running: { id: string; stopper: AbortController; ended: Promise<unknown> } | null = null;
+/** The trims that run now, by volume. */
+const running = new Map<string, { stopper: AbortController; ended: Promise<void> }>();
 
 /** Runs until the process ends, unless trimming is off. */
 export async function keepTrimming(deps: NodeDeps): Promise<void> {
@@ -39,7 +39,7 @@ export async function trimDueVolumes(deps: NodeDeps, everyMs: number): Promise<v
     try {
       // The clock may have been set back.
       if (Math.abs(Date.now() - (readRecord(deps, id)?.trimmedAtMs ?? 0)) < everyMs) continue;
-      await queueTrim(deps, id, new AbortController());
+      await joinTrim(deps, id);
     } catch (error) {
       deps.log(`volume ${id} was not trimmed: ${(error as Error).message}`);
     }
@@ -52,34 +52,35 @@ export async function trimBriefly(deps: NodeDeps, id: string): Promise<void> {
   if (deps.trimEveryMs === null || record === null) return;
   // The blocks of a deleted file are free only once the journal is committed.
   await deps.run("sync", ["--file-system", record.stagingPath]);
-  const stopper = new AbortController();
-  await waitAtMost(lastTrimMsMax, queueTrim(deps, id, stopper));
-  stopper.abort();
+  await waitAtMost(lastTrimMsMax, joinTrim(deps, id));
+  running.get(id)?.stopper.abort();
 }
 
 /** Ends the volume's trim, which would keep its mount busy. */
 export async function stopTrim(id: string): Promise<void> {
-  if (running?.id !== id) return;
-  running.stopper.abort();
-  await waitAtMost(stopMsMax, running.ended);
+  const trimming = running.get(id);
+  if (trimming === undefined) return;
+  trimming.stopper.abort();
+  await waitAtMost(stopMsMax, trimming.ended);
 }
 
 function waitAtMost(waitMs: number, work: Promise<unknown>): Promise<unknown> {
   return Promise.race([Promise.allSettled([work]), sleep(waitMs, undefined, { ref: false })]);
 }
 
-function queueTrim(deps: NodeDeps, id: string, stopper: AbortController): Promise<unknown> {
-  const done = queue.then(() => {
-    running = { id, stopper, ended: trim(deps, id, stopper.signal) };
-    return running.ended;
-  });
-  queue = Promise.allSettled([done]);
-  return done;
+/** Starts a trim of the volume unless one runs, and waits for its end. */
+function joinTrim(deps: NodeDeps, id: string): Promise<void> {
+  if (!running.has(id)) {
+    const stopper = new AbortController();
+    const ended = trim(deps, id, stopper.signal).finally(() => running.delete(id));
+    running.set(id, { stopper, ended });
+  }
+  return running.get(id)!.ended;
 }
 
 async function trim(deps: NodeDeps, id: string, signal: AbortSignal): Promise<void> {
   let record = trimmableRecord(deps, id);
-  if (record === null || signal.aborted) return;
+  if (record === null) return;
   const sizeBytes = sizeBytesOf(deps.host, findMap(deps.host, record.grant.wwn)!.blockDevice);
   const startBytes = GiB * randomInt(Math.max(1, Math.floor(sizeBytes / GiB)));
   const ranges = [`--offset=${startBytes}`, ...(startBytes > 0 ? [`--length=${startBytes}`] : [])];
