@@ -77,6 +77,7 @@ export function receiveChunk(connection: Connection, chunk: Buffer): void {
 export function receiveBytes(connection: Connection, count: number): void {
   const { stream } = connection;
   stream.received(count);
+  if (connection.login !== null) connection.login.receivedBytes += count;
   const nowMs = connection.portalGroup.clock.nowMs();
   while (connection.closing === null) {
     const event = stream.next();

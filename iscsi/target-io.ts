@@ -119,9 +119,7 @@ function driveSocket(
         const bytes = Buffer.from(strangerBuffer.subarray(0, count));
         isPaced = isStranger(connection);
         if (isPaced) {
-          // It may have outgrown the place in which it was accepted.
-          if (!isSmallLogin(connection)) evictSurplus(portalGroup, connections, 0);
-          receiveInTurns(connection, socket, turns, bytes);
+          receiveInTurns({ connection, connections, socket, turns }, bytes);
           return false;
         }
         receiveChunk(connection, bytes);
@@ -156,16 +154,20 @@ function driveSocket(
  * waits until the last answer has left, so an initiator that does not read fills no memory.
  */
 function receiveInTurns(
-  connection: Connection,
-  socket: net.Socket,
-  turns: Turns,
+  stranger: {
+    connection: Connection;
+    connections: Set<Connection>;
+    socket: net.Socket;
+    turns: Turns;
+  },
   bytes: Buffer,
 ): void {
+  const { connection, connections, socket, turns } = stranger;
   if (socket.destroyed) return;
   const withdraw = turns.take(connection.address, () => {
     socket.off("close", withdraw);
     if (socket.writableLength > 0 && connection.closing === null) {
-      socket.write("", () => receiveInTurns(connection, socket, turns, bytes));
+      socket.write("", () => receiveInTurns(stranger, bytes));
       return;
     }
     let at = 0;
@@ -175,7 +177,9 @@ function receiveInTurns(
       at += bhsBytes;
     } while (at < bytes.length && connection.outbox.queuedBytes === 0);
     if (connection.outbox.queuedBytes > 0 || connection.closing !== null) connection.wake();
-    if (at < bytes.length) receiveInTurns(connection, socket, turns, bytes.subarray(at));
+    // It may have outgrown the place in which it was accepted.
+    if (!isSmallLogin(connection)) evictSurplus(connection.portalGroup, connections, 0);
+    if (at < bytes.length) receiveInTurns(stranger, bytes.subarray(at));
     else socket.resume();
   });
   socket.once("close", withdraw);

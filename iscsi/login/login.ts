@@ -54,6 +54,8 @@ export interface LoginRefusal {
 export interface Login {
   readonly policy: LoginPolicy;
   requests: number;
+  /** All bytes so far, also those of a PDU that is not complete. */
+  receivedBytes: number;
   stage: number | null;
   identity: LoginIdentity | null;
   security: SecurityContext | null;
@@ -95,6 +97,7 @@ export function startLogin(policy: LoginPolicy): Login {
   return {
     policy,
     requests: 0,
+    receivedBytes: 0,
     stage: null,
     identity: null,
     security: null,

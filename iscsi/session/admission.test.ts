@@ -18,7 +18,7 @@ const limits: ConnectionLimits = {
 function connection(
   address: string,
   kind: "login" | "discovery" | "session",
-  textBytes = 8192,
+  receivedBytes = 8192,
 ): Connection {
   const initiatorName = `iqn.2026-11.test:${address}`;
   const identity = { initiatorName, discovery: kind === "discovery" };
@@ -26,7 +26,7 @@ function connection(
     address,
     groups: [address],
     closing: null,
-    login: kind === "login" ? { textBytes } : null,
+    login: kind === "login" ? { receivedBytes, negotiation: { seen: new Map() } } : null,
     session: null,
   } as unknown as Connection;
   if (kind !== "login") made.session = { identity, connection: made } as unknown as Session;
@@ -85,7 +85,7 @@ test("small logins use the free places of sessions, until they grow", () => {
   const growing = [...open].slice(-limits.transientMax - 1);
   for (const { login } of growing) {
     assert.equal(connectionToEvict(open, limits, 0), undefined);
-    login!.textBytes = 5000;
+    login!.receivedBytes = 5000;
   }
   assert.equal(connectionToEvict(open, limits, 0), growing[0]);
 });

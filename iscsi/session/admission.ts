@@ -3,8 +3,8 @@ import { KiB } from "../../brick/sizes.ts";
 import type { ConnectionLimits } from "./connection-limits.ts";
 import type { Connection, Session } from "./session-state.ts";
 
-/** With no more text than this, a login takes less memory than an idle session. */
-const smallLoginTextBytesMax = 4 * KiB;
+/** Within these limits, a login takes less memory than an idle session. */
+const smallLogin = { bytesMax: 4 * KiB, keysMax: 64 };
 
 /**
  * The connection to close, or undefined if the portal has space for all and `added` new ones. A
@@ -28,7 +28,9 @@ export function connectionToEvict(
 }
 
 export function isSmallLogin({ login, closing }: Connection): boolean {
-  return login !== null && closing === null && login.textBytes <= smallLoginTextBytesMax;
+  if (login === null || closing !== null) return false;
+  const { receivedBytes, negotiation } = login;
+  return receivedBytes <= smallLogin.bytesMax && negotiation.seen.size <= smallLogin.keysMax;
 }
 
 /** Whether the connection is logging in or discovering targets, which anybody may do. */

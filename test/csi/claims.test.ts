@@ -133,6 +133,13 @@ test("a deleted claim comes back with its data, and never beside a newer volume"
   assert.match(await endisk(`volume deny pvc-first ${nodeA.host} --force`), /grant returns/);
 });
 
+test("a deleted claim comes back although another volume has taken its name", async () => {
+  const volumeId = await csi.create("pvc-taken", claim("wiki/db"));
+  await csi.calls.DeleteVolume({ volumeId });
+  await endisk("volume create pvc-taken --size 1GiB");
+  assert.equal((await manifests(cluster, "undelete wiki"))[0].spec.csi.volumeHandle, volumeId);
+});
+
 test("a volume made by hand gets manifests, unless a label is missing or malformed", async () => {
   await endisk("project create own");
   await endisk("volume create hand --size 1GiB --project own");

@@ -53,6 +53,7 @@ export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
       ...job,
       tier: tier.name,
       isBackground: tier.isBackground ?? false,
+      ...(tier.minutesMax && { minutesMax: tier.minutesMax }),
       ...(tier.needsRoot && process.getuid?.() !== 0 && { obstacle: "it needs root" }),
       ...(missing !== "" && { obstacle }),
     }),

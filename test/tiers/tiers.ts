@@ -24,6 +24,8 @@ export interface Tier {
   readonly byFolder?: readonly string[];
   /** Patterns of the files that run in parallel, each in a process of its own. */
   readonly parallel?: readonly string[];
+  /** When a job counts as hung, if the usual limit is too short. */
+  readonly minutesMax?: number;
   /** Patterns of the files that run alone, because they start processes that have timeouts. */
   readonly serial?: readonly string[];
   readonly except?: readonly string[];
@@ -197,6 +199,7 @@ export const tiers: readonly Tier[] = [
   },
   {
     name: "kubernetes",
+    minutesMax: 90,
     serial: ["test/kubernetes/*.test.ts"],
     isOnRequest: true,
     needsRoot: true,

@@ -69,9 +69,12 @@ export async function listObjects<Item>(
     metadata: z.object({ continue: z.string().optional() }),
     items: z.array(item),
   });
-  const query = new URLSearchParams({ ...selectors, limit: String(pageItemsMax) });
+  const query = new URLSearchParams(selectors);
+  const readPage = (limit: number) =>
+    callServer(pageObject, "get", `${path}?limit=${limit}&${query}`);
   for (const items: Item[] = []; ; ) {
-    const page = await callServer(pageObject, "get", `${path}?${query}`);
+    // A few huge objects, which any tenant can make, would put a page beyond the limit of a reply.
+    const page = await readPage(pageItemsMax).catch(() => readPage(1));
     items.push(...(page?.items ?? []));
     if (!page?.metadata.continue) return items;
     query.set("continue", page.metadata.continue);

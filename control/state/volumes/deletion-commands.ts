@@ -15,7 +15,7 @@ import { inheritedLabels, labelled } from "../../../brick/cluster/records/labels
 import { quotaPercents, reachedPercent } from "../../../brick/cluster/records/projects.ts";
 import { destroyedForSpace, isSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
-import { withoutBusiest } from "../../../brick/rpc/eviction.ts";
+import { oldestOfBusiest, withoutBusiest } from "../../../brick/rpc/eviction.ts";
 import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
 import { restoreObstacle } from "../backups/restore-commands.ts";
 import { isShortageCertain, isShortOfSpace } from "../bricks/free-space.ts";
@@ -302,12 +302,14 @@ function withoutUnit(state: ClusterState, uuid: string): ClusterState {
   return { ...state, units };
 }
 
-/** The project with the most deleted volumes loses its oldest, so it cannot push out others'. */
+/** The project, and in it the Kubernetes namespace, with the most loses its oldest volume. */
 function withoutSurplus(state: ClusterState): ClusterState {
   if (Object.keys(state.deleted).length <= deletedMax) return state;
-  const groups = [...Map.groupBy(oldestFirst(state), ({ project }) => project).values()];
-  const [oldest] = groups.reduce((most, group) => (group.length > most.length ? group : most));
-  return destroyed(state, oldest!.uuid);
+  const entries = oldestFirst(state).map(({ uuid, project = "", labels }) => ({
+    uuid,
+    groups: [project, labels?.["kubernetes/namespace"] ?? ""],
+  }));
+  return destroyed(state, oldestOfBusiest(entries)!.uuid);
 }
 
 function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {

@@ -12,6 +12,7 @@ import {
   readinessOf,
 } from "../../kubernetes/objects-io.ts";
 import { repeat } from "../../kubernetes/repeat.ts";
+import { objectName } from "../claims/parameters.ts";
 import { isHostOfNode } from "../publication.ts";
 import { type Cluster, findVolume } from "./cluster.ts";
 import { claimsOf, movablePods } from "./pod-failover.ts";
@@ -25,6 +26,8 @@ import { claimsOf, movablePods } from "./pod-failover.ts";
  */
 
 const roundEveryMs = 10_000;
+/** A pod with more claims stays where it is. */
+const claimsPerPodMax = 64;
 
 export interface FailoverDeps {
   readonly driverName: string;
@@ -50,9 +53,12 @@ export function movePodsOffDeadNodes(deps: FailoverDeps): Promise<never> {
     silentSinceMs = new Map(
       silent.map(({ metadata: { name } }) => [name, silentSinceMs.get(name) ?? nowMs]),
     );
+    const faults: unknown[] = [];
     for (const [node, sinceMs] of silentSinceMs) {
-      if (nowMs - sinceMs >= deps.afterMs) await movePods(deps, node);
+      if (nowMs - sinceMs < deps.afterMs) continue;
+      await movePods(deps, node).catch((error) => faults.push(error));
     }
+    if (faults.length > 0) throw faults[0];
   };
   return repeat(roundEveryMs, round, (fault) => deps.log(`pods cannot fail over: ${fault}`));
 }
@@ -61,7 +67,7 @@ async function movePods(deps: FailoverDeps, node: string): Promise<void> {
   const fieldSelector = `spec.nodeName=${node}`;
   const pods = await listObjects(podObject, "/api/v1/pods", { fieldSelector });
   const volumes = new Map<string, Volume>();
-  for (const claim of new Set(pods.flatMap(claimsOf))) {
+  for (const claim of new Set(pods.flatMap((pod) => claimsOf(pod).slice(0, claimsPerPodMax)))) {
     const volume = claim === null ? null : await volumeOf(deps, claim);
     if (volume === null) continue;
     if (volume.connected.some(({ host }) => isHostOfNode(host, node))) return;
@@ -96,16 +102,16 @@ async function movePod(deps: FailoverDeps, pod: Pod, volumes: readonly Volume[])
 
 /** Null unless the claim is bound to a volume of this driver. */
 async function volumeOf({ driverName, connect }: FailoverDeps, claim: string) {
-  // Kubernetes lets a pod's author write any text for a claim's name.
-  const [, namespace, claimName] = /^([^/]+)\/([a-z0-9][a-z0-9.-]*)$/.exec(claim) ?? [];
-  if (claimName === undefined) return null;
+  // Kubernetes lets tenants write any text for the names of a claim and its volume.
+  const [namespace, claimName] = claim.split(/\/(.*)/s);
+  if (!objectName.safeParse(claimName).success) return null;
   const claimPath = `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${claimName}`;
   const name = (await callServer(claimObject, "get", claimPath))?.spec.volumeName;
-  if (name === undefined) return null;
+  if (!objectName.safeParse(name).success) return null;
   const bound = await callServer(
     persistentVolumeObject,
     "get",
-    `/api/v1/persistentvolumes/${encodeURIComponent(name)}`,
+    `/api/v1/persistentvolumes/${name}`,
   );
   const csi = bound?.spec.csi;
   return csi?.driver === driverName ? findVolume(await connect(), csi.volumeHandle) : null;

@@ -1,3 +1,5 @@
+import { totalmem } from "node:os";
+import { printable } from "../../../brick/printable.ts";
 import { devicePathOf } from "../../../control/api/hosts/multipath-config.ts";
 import { CsiError } from "../csi-error.ts";
 import type { NodeDeps, VolumeRecord } from "./node-state-io.ts";
@@ -12,6 +14,7 @@ import type { NodeDeps, VolumeRecord } from "./node-state-io.ts";
 const errorMark = /^(?:Filesystem state:.*with errors|FS Error count:|Journal errno:)/m;
 /** A shorter limit could end every check of a large file system. */
 const checkMsMax = 24 * 3_600_000;
+const checkMemoryShare = 1 / 4;
 /** e2fsck(8): lower exit codes mean that no error is left. */
 const exitErrorsLeft = 4;
 
@@ -22,8 +25,10 @@ export async function repairExt4(deps: NodeDeps, { id, grant }: VolumeRecord, de
   if (header.exit === 0 && !errorMark.test(header.stdout)) return;
   deps.log(`volume ${id} is marked with errors, so e2fsck checks it`);
   const options = { timeoutMs: checkMsMax };
-  const { exit, stdout, stderr } = await deps.run("e2fsck", ["-p", "-f", device], options);
-  const said = `${stdout} ${stderr}`.replaceAll(/\s+/g, " ").trim().slice(-400);
+  // A forged superblock can ask for any amount of memory.
+  const check = [`--as=${Math.floor(totalmem() * checkMemoryShare)}`, "e2fsck", "-p", "-f", device];
+  const { exit, stdout, stderr } = await deps.run("prlimit", check, options);
+  const said = printable(`${stdout} ${stderr}`.replaceAll(/\s+/g, " ").trim().slice(-400));
   if (exit === null) throw unfinished("e2fsck", said);
   if (exit < exitErrorsLeft) return deps.log(`volume ${id} was repaired: ${said}`);
   const command = `\`e2fsck -f ${devicePathOf(grant.wwn)}\``;

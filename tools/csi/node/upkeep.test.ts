@@ -72,7 +72,7 @@ test("only a marked ext4 is checked, and it is refused unless e2fsck has finishe
   assert.doesNotMatch(takeCalls(), /e2fsck/);
   results.dumpe2fs = { stdout: "Journal errno:            -5" };
   for (const exit of [4, 8, null]) {
-    results.e2fsck = { exit };
+    results.prlimit = { exit };
     await assert.rejects(repairExt4(deps, record, "disk"), /is not mounted/);
   }
 });

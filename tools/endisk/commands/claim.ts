@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import type { Command } from "commander";
 import { claimOf, inheritedLabels } from "../../../brick/cluster/records/labels.ts";
 import { printable, printableJson } from "../../../brick/printable.ts";
@@ -129,11 +130,12 @@ async function restore(request: Request): Promise<Volume[]> {
   const madeFrom = (id: string) => live.find(({ labels }) => labels![claimKeys.backup] === id);
   const unrestored = chosen.filter(({ id }) => !madeFrom(id));
   refuseOccupied(live, unrestored);
+  const freeName = await namesBeside(options);
   const volumes: Volume[] = [];
   for (const backup of chosen) {
     const { volumeClass } = claimFor(request, backup);
     const fields = {
-      ...{ repository, backup: backup.id, as: backup.name, project, force: options.force },
+      ...{ repository, backup: backup.id, as: freeName(backup), project, force: options.force },
       ...settingsOf(volumeClass),
       encrypt: volumeClass.encrypt ?? undefined,
       labels: { ...inheritedLabels(backup.labels), [claimKeys.backup]: backup.id },
@@ -165,11 +167,15 @@ async function undelete(request: Request): Promise<Volume[]> {
       `the volume of ${claim} is not deleted; \`endisk claim manifest\` prints its manifests`,
     );
   }
+  const freeName = await namesBeside(options);
   const volumes: Volume[] = [];
   for (const chosen of choose(request, [...deleted, ...returned], "deleted volume")) {
     const earlier = returned.find(({ uuid }) => uuid === chosen.uuid);
     if (!earlier)
-      await ask(options, "POST /v1/deleted-volumes/{volume}/restore", { volume: chosen.uuid });
+      await ask(options, "POST /v1/deleted-volumes/{volume}/restore", {
+        volume: chosen.uuid,
+        as: freeName(chosen),
+      });
     const set = { [labelKeys.undeleted]: new Date().toISOString() };
     volumes.push(
       earlier ?? (await ask(options, "POST /v1/volumes/{name}/label", { name: chosen.uuid, set })),
@@ -182,6 +188,12 @@ async function undelete(request: Request): Promise<Volume[]> {
 async function liveVolumes({ options, isMeant }: Request) {
   const all = (await ask(options, "GET /v1/volumes")).items;
   return all.filter(isMeant).map((volume) => ({ ...volume, at: new Date().toISOString() }));
+}
+
+/** A volume gets its old name, unless another one, perhaps of another project, has taken that. */
+async function namesBeside(options: AdminOptions) {
+  const taken = (await ask(options, "GET /v1/volumes")).items.map(({ name }) => name);
+  return ({ name }: Candidate) => (taken.includes(name) ? `pvc-${randomUUID()}` : name);
 }
 
 function refuseOccupied(live: readonly Candidate[], coming: readonly Candidate[]): void {

@@ -45,6 +45,8 @@ export async function readGuards(release: string) {
     object.metadata.annotations[annotationKeys.valuesHash];
   const guards: GuardPod[] = [];
   for (const pod of await livePods(release, "guard")) {
+    // Any node can make a mirror pod with these labels.
+    if (pod.metadata.ownerReferences[0]?.kind !== "ReplicaSet") continue;
     const node = pod.spec.nodeName;
     const isEvicted = pod.metadata.name in budget.status.disruptedPods;
     guards.push({
