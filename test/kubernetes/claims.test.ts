@@ -50,6 +50,16 @@ step("100 claims at once are bound, and each volume names its claim and namespac
 
 step("deleting the claims deletes their volumes", () => deleteClaims(cluster));
 
+step("an undeleted claim is bound, and takes its original manifest again", async () => {
+  const send = (manifest: unknown, ...verb: string[]) =>
+    cluster.plane.kubectl([...verb, "--filename=-"], { input: JSON.stringify(manifest) });
+  await send(await cluster.endisk("claim", "undelete", "default", "claim-0"), "create");
+  await cluster.untilObject("pvc/claim-0", "bound", ({ status }) => status.phase === "Bound");
+  await send(claim("claim-0", "1G"), "apply", "--server-side");
+  await send(claim("claim-0", "1G"), "apply");
+  await deleteClaims(cluster);
+});
+
 step("100 clones of one volume are bound on a cluster that is 70 % full", async (t) => {
   await cluster.create(claim("golden", "4Gi"));
   await cluster.untilObject("pvc/golden", "bound", ({ status }) => status.phase === "Bound");

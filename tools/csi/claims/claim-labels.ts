@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { Labels } from "../../../brick/cluster/records/labels.ts";
 import { scheduleKeys } from "../../../brick/cluster/records/selectors.ts";
+import { MiB } from "../../../brick/sizes.ts";
 import { parseOption } from "../../endisk/command-line/options.ts";
 import type { ControllerRequest } from "../specification.ts";
 import { useOf, type VolumeUse } from "../volume-use.ts";
@@ -16,6 +17,8 @@ export const claimKeys = {
   namespace: "kubernetes/namespace",
   claim: "kubernetes/claim",
   format: "kubernetes/format",
+  /** The bytes that the claim first asked for, if those were no whole MiB. */
+  request: "kubernetes/request",
   /** These three are lists, with spaces between. A parameter is NAME=VALUE. */
   accessModes: "kubernetes/access-modes",
   mountOptions: "kubernetes/mount-options",
@@ -26,13 +29,15 @@ export const claimKeys = {
 
 /** The provisioner names the claim only if it runs with --extra-create-metadata. */
 export function claimLabels(
-  { parameters, volumeCapabilities }: ControllerRequest<"CreateVolume">,
+  { parameters, volumeCapabilities, capacityRange }: ControllerRequest<"CreateVolume">,
   { snapshots, backups, ...settings }: VolumeClass,
 ): Labels {
   const uses = volumeCapabilities.map((capability) => useOf(capability, "INVALID_ARGUMENT"));
   // A limit of 0 is none.
   const given = Object.entries(settings).filter(([, value]) => value !== null && value !== 0);
+  const requestBytes = capacityRange?.requiredBytes ?? 0;
   const labels = [
+    [claimKeys.request, requestBytes % MiB > 0 && String(requestBytes)],
     [claimKeys.namespace, parameters[`${kubernetesPrefix}pvc/namespace`]],
     [claimKeys.claim, parameters[`${kubernetesPrefix}pvc/name`]],
     [claimKeys.format, uses[0]!.format],
@@ -67,6 +72,7 @@ export function claimIn(labels: Labels = {}) {
     namespace: required(claimKeys.namespace, objectName),
     name: required(claimKeys.claim, objectName),
     format: required(claimKeys.format, format),
+    requestBytes: Number(labels[claimKeys.request]),
     accessModes: list(claimKeys.accessModes, accessMode) ?? ["ReadWriteOnce"],
     mountOptions: list(claimKeys.mountOptions, mountOption),
     volumeClass: classIn(Object.fromEntries(parameters.map((pair) => pair.split("=")))),

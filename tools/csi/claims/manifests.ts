@@ -10,6 +10,9 @@ export function manifestsOf(
 ): object[] {
   const { namespace, name, format, accessModes, mountOptions, volumeClass } = claim;
   const size = { storage: `${volume.sizeBytes / MiB}Mi` };
+  // Kubernetes would refuse the claim's own manifest later if that asked for less, as 400M does.
+  const isAsRequested = Math.ceil(claim.requestBytes / MiB) * MiB === volume.sizeBytes;
+  const requests = isAsRequested ? { storage: String(claim.requestBytes) } : size;
   const common = {
     accessModes,
     volumeMode: format === "block" ? "Block" : "Filesystem",
@@ -37,7 +40,7 @@ export function manifestsOf(
       apiVersion: "v1",
       kind: "PersistentVolumeClaim",
       metadata: { namespace, name },
-      spec: { ...common, volumeName: volume.name, resources: { requests: size } },
+      spec: { ...common, volumeName: volume.name, resources: { requests } },
     },
   ];
 }

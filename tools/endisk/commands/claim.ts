@@ -51,8 +51,8 @@ const repeatMsMax = 3_600_000;
 export function addClaim(endisk: Command): void {
   const claim = withExamples(
     endisk.command("claim").description("Bring back Kubernetes' claims, and print their manifests"),
-    ["endisk claim restore shop | kubectl apply -f -", "after a disaster"],
-    ["endisk claim undelete shop data-0 | kubectl apply -f -", "after a mistake"],
+    ["endisk claim restore shop | kubectl create -f -", "after a disaster"],
+    ["endisk claim undelete shop data-0 | kubectl create -f -", "after a mistake"],
   );
   const add = (verb: string, volumesFor: (request: Request) => Promise<Volume[]>) =>
     withDriverName(withClusterOptions(claim.command(`${verb} <NAMESPACE> [CLAIM...]`)))

@@ -19,6 +19,11 @@
   {{- $hasData := false }}
   {{- range $group := include "endisk.groups" . | fromJsonArray }}
     {{- $hasData = or $hasData (not .witness) }}
+    {{- range $name, $size := pick . "capacity" "memory" }}
+      {{- if or (contains "K" $size) (and (contains "M" $size) (lt (regexFind "^[0-9]+" $size | int) 256)) }}
+        {{- fail (printf "the bricks' %s %s is too small: give at least 256MiB" $name $size) }}
+      {{- end }}
+    {{- end }}
     {{- $folders := append .folders $bricks.stateDir }}
     {{- range $at, $outer := $folders }}
       {{- range $other, $inner := $folders }}
