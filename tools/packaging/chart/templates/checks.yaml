@@ -19,9 +19,10 @@
   {{- $hasData := false }}
   {{- range $group := include "endisk.groups" . | fromJsonArray }}
     {{- $hasData = or $hasData (not .witness) }}
-    {{- range $name, $size := pick . "capacity" "memory" }}
-      {{- if or (contains "K" $size) (and (contains "M" $size) (lt (regexFind "^[0-9]+" $size | int) 256)) }}
-        {{- fail (printf "the bricks' %s %s is too small: give at least 256MiB" $name $size) }}
+    {{- range $name, $leastMiB := dict "capacity" 256 "memory" 320 }}
+      {{- $size := get $group $name }}
+      {{- if or (contains "K" $size) (and (contains "M" $size) (lt (regexFind "^[0-9]+" $size | int) $leastMiB)) }}
+        {{- fail (printf "the bricks' %s %s is too small: give at least %dMiB" $name $size $leastMiB) }}
       {{- end }}
     {{- end }}
     {{- $folders := append .folders $bricks.stateDir }}
