@@ -26,15 +26,16 @@ export async function checkFit(
   // The state is read first, so that it is the one in which the caller has found its records.
   const facts = { state: admin.node.control.state(), stats: await admin.stats() };
   const unmet = (await needsOf(facts)).find((need) => !fits(need));
-  if (unmet !== undefined) throw new Refusal("no_space", `cannot ${action}: ${unmetText(unmet)}`);
-}
-
-export function unmetText({ neededBytes, spaceBytes, where, advice }: SpaceNeed): string {
+  if (unmet === undefined) return;
+  const { neededBytes, spaceBytes, where, advice } = unmet;
   const [needed, space] = [neededBytes, Math.max(0, spaceBytes)].map((it) =>
     sizeText(Math.round(it)),
   );
   const ways = `${advice ? `${advice}, ` : ""}add a brick, or delete data first`;
-  return `that takes about ${needed}, and only ${space} fit ${where}; ${ways}`;
+  throw new Refusal(
+    "no_space",
+    `cannot ${action}: that takes about ${needed}, and only ${space} fit ${where}; ${ways}`,
+  );
 }
 
 export function fits({ neededBytes, spaceBytes }: SpaceNeed): boolean {

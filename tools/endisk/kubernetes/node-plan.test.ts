@@ -55,7 +55,9 @@ test("a deleted node's brick is not given up while it has the only copy, or noth
   assert.match(obstacleIn(withStats(facts, 1, { thinHolders: [[3]] }))!, /only on brick 3/);
   assert.match(obstacleIn(withStats(facts, 1, { uncountedShards: 1 }))!, /still checking/);
   assert.match(obstacleIn(withBrick(facts, 2, down))!, /only on bricks 2, 3/);
-  assert.match(obstacleIn(withBrick(facts, 3, { usedBytes: 2 ** 50 }))!, /add a brick/);
+  const large = withBrick(facts, 3, { usedBytes: 2 ** 50 });
+  assert.match(obstacleIn(large)!, /add a node/);
+  assert.match(whyNot(large, "a", { unguarded: ["c"] }), /lack the space to rebuild brick 3/);
 });
 
 /** The plan for guards that are well on a, b and c, apart from `changes`. */

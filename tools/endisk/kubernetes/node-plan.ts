@@ -1,6 +1,6 @@
 import { type BrickRecord, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { mayHoldChunks } from "../../../brick/cluster/placement/placement.ts";
-import { fits, unmetText } from "../../../control/api/space/fit.ts";
+import { fits } from "../../../control/api/space/fit.ts";
 import { drainNeed } from "../../../control/api/space/space-needs.ts";
 import { pausingVolumes, stopObstacles } from "../../../control/health/bricks/stopping.ts";
 import {
@@ -45,6 +45,8 @@ export function drainObstacles(facts: Facts, node: string, rules: DrainRules): s
   if (reasons.length > 0 && drained.length > 0) {
     const nodes = listText([...new Set(drained.map(nodeOf))]);
     reasons.unshift(`${nodes} must first be back and uncordoned, or be replaced`);
+    const down = drained.filter((brick) => !isReachable(brick));
+    reasons.push(...down.flatMap((brick) => spaceObstacle(facts, brick) ?? []));
   }
   if (rebuilding.length > 0) {
     reasons.unshift(`the data of ${bricksText(numbersOf(rebuilding))} are not rebuilt yet`);
@@ -81,6 +83,10 @@ export function rebuildObstacle(facts: Facts, brick: BrickRecord): string | null
   if (down.includes(brick.number) && (isNeeded || lacksCopiesOutside(facts, down))) {
     return `some data may be only on ${bricksText(down)}`;
   }
-  const need = drainNeed(facts, brick);
-  return fits(need) ? null : unmetText(need);
+  return spaceObstacle(facts, brick);
+}
+
+function spaceObstacle(facts: Facts, brick: BrickRecord): string | null {
+  if (fits(drainNeed(facts, brick))) return null;
+  return `the other bricks lack the space to rebuild brick ${brick.number}: add a node`;
 }
