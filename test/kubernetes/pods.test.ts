@@ -122,7 +122,10 @@ step("a block claim that holds LVM moves between two nodes that have lvm2", asyn
     /guest-root/.test(await node.sh("udevadm settle; dmsetup ls"));
   await startPod(second, spec);
   const device = await second.sh("udevadm settle; ls /dev/disk/by-id/dm-uuid-mpath-*");
-  await second.sh(`vgcreate guest ${device}; lvcreate -an -Zn -L 4M -n root guest`);
+  // The kubelet's loop device shows the same disk a second time.
+  await second.sh(
+    `vgcreate guest ${device}; lvcreate --devices ${device} -an -Zn -L 4M -n root guest`,
+  );
   for (const [from, to] of [
     [second, first],
     [first, second],

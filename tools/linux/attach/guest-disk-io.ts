@@ -29,6 +29,8 @@ SUBSYSTEM!="block", GOTO="end"
 ATTRS{wwid}=="naa.${wwn}", GOTO="guest"
 ENV{DM_UUID}=="*mpath-${wwidOf(wwn)}", GOTO="guest"
 ENV{DM_NAME}=="endisk-*-${wwn}", GOTO="guest"
+# A kubelet puts a loop device on each block volume, only to hold it open.
+ATTR{loop/backing_file}=="*/kubernetes.io/csi/volumeDevices/*", GOTO="guest"
 GOTO="end"
 
 LABEL="guest"
