@@ -167,6 +167,32 @@ for (const [what, fn] of [
   });
 }
 
+test("a second request to abort a write also waits until that has settled", async () => {
+  const [abortTask, abortTaskSet, clearTaskSet, reset] = [1, 2, 4, 5];
+  for (const first of [abortTask, abortTaskSet]) {
+    for (const second of [abortTask, abortTaskSet, clearTaskSet, reset]) {
+      const { initiator, volume } = await attach();
+      const running = slowWrites(volume);
+      const options = { write: true, expectedLength: 512 };
+      const tag = initiator.command(write10(0, 1), options, pattern(512));
+      for (const [at, fn] of [first, second].entries()) {
+        initiator.send(taskManagementRequest, {
+          immediate: true,
+          initiatorTaskTag: 0x500 + at,
+          function: fn,
+          referencedTaskTag: fn === abortTask ? tag : noTag,
+          cmdSn: initiator.cmdSn,
+        });
+      }
+      await settled();
+      assert.deepEqual(initiator.takeAnswers(), [], `function ${second} after ${first}`);
+      running[0]!.end(true);
+      await settled();
+      assert.equal(initiator.takeAnswers().length, 2);
+    }
+  }
+});
+
 test("an impossible task management request is answered with the reason", async () => {
   const { initiator } = await attach();
   const ask = (fields: object) => {

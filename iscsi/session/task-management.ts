@@ -158,9 +158,10 @@ function manage(
   row.run(request, coldReset);
 }
 
+/** An aborted task exists until it has settled, because it may still change the volume. */
 function findTask({ session, lun, referencedTaskTag }: Request): ScsiTask | null {
   const task = session.tasks.get(referencedTaskTag);
-  return task === undefined || task.aborted || task.lun !== lun ? null : task;
+  return task === undefined || task.lun !== lun ? null : task;
 }
 
 /** The session's tasks at one unit or at all units, without those that came after this request. */
@@ -234,8 +235,7 @@ function queryTask(request: Request): void {
 }
 
 function queryTaskSet({ session, at, answer }: Request): void {
-  const some = tasksAt(session, at).some((task) => !task.aborted);
-  answer(some ? a.succeeded : a.complete);
+  answer(tasksAt(session, at).length > 0 ? a.succeeded : a.complete);
 }
 
 /** I_T NEXUS RESET: each unit acts as if the session were lost (RFC 7144 §6.1, SAM-5 §7.6). */

@@ -2,6 +2,15 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks a rule that lets a brick hash each byte once, and copy none. */
 export const dataPathMutants: readonly Mutant[] = [
+  ...inFile("iscsi/session/session.test.ts", [
+    {
+      name: "a second ABORT TASK is answered while the write may still land",
+      file: "iscsi/session/task-management.ts",
+      text: "task === undefined || task.lun",
+      instead: "task === undefined || task.aborted || task.lun",
+      scenario: "a second request to abort a write also waits until that has settled",
+    },
+  ]),
   ...inFile("brick/chunk/outboard.test.ts", [
     {
       name: "data path: keys of outboards have no domain of their own",
