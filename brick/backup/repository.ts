@@ -144,7 +144,7 @@ export class Repository {
     for await (const { name } of this.objects.list(prefix)) names.add(name);
     if (!prefix.startsWith(backupsFolder)) return [...names];
     // END deletes all versions. So a backup that has any left was hidden by somebody else.
-    for await (const { name } of this.objects.listOriginals(prefix)) names.add(name);
+    for await (const { name } of this.objects.listVersions(prefix)) names.add(name);
     return [...names].sort();
   }
 

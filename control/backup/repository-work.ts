@@ -218,8 +218,7 @@ export class RepositoryWork {
         await worker.remove(access, work.backup);
         return null;
       case "lock":
-        await worker.lock(access, work.backup, work.untilMs);
-        return null;
+        return worker.lock(access, work.backup, work.untilMs);
       case "prune":
         return worker.prune(access, work.isNow);
       case "verify":

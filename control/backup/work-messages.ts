@@ -46,7 +46,8 @@ export const workAnswers = {
   /** The `sampledDataBytes` of a backup, or null if none of it can be read. */
   measure: count.nullable(),
   remove: z.null(),
-  lock: z.null(),
+  /** Whether the store enforces the lock. */
+  lock: z.boolean(),
   prune: z.object({ freedBytes: count, laterBytes: count }),
   verify: z.object({
     readBytes: count,

@@ -63,8 +63,8 @@ export const routeMutants: readonly Mutant[] = [
     {
       name: "routes: a backup can be locked for ever",
       file: "control/api/backups/backups.ts",
-      text: "wrongLockLength(untilMs - (await admin.agreedWallMs()))",
-      instead: "wrongLockLength(Math.min(1, untilMs - admin.wallMs()))",
+      text: "wrongLockLength(askedMs - (await admin.agreedWallMs()))",
+      instead: "wrongLockLength(Math.min(1, askedMs - admin.wallMs()))",
       scenario: "times, durations, retentions and rates have the same bounds in all routes",
     },
   ]),

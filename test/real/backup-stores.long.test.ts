@@ -3,6 +3,7 @@ import type { ChildProcess } from "node:child_process";
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
+import { objectBytesMax } from "../../brick/backup/store/backup-store.ts";
 import { s3Place } from "../../brick/backup/store/s3-address.ts";
 import { S3Client } from "../../brick/backup/store/s3-client-io.ts";
 import { S3Store } from "../../brick/backup/store/s3-store.ts";
@@ -123,6 +124,7 @@ test(
     const place = places.get("seaweed")!.map((word) => word.replace("//plain/", "//locked/"));
     const recoveryFile = ["--recovery-file", at("locked.txt")];
     await cluster.endisk("repository", "create", "locked", ...place, ...recoveryFile);
+    assert.match(await cluster.endisk("repository", "test", "locked"), /could not be deleted/);
     await cluster.endisk("backup", "create", "from-seaweed", "--to", "locked");
     const digest = digests.get("seaweed")!;
     const until = new Date(Date.now() + 3_600_000).toISOString();
@@ -139,6 +141,13 @@ test(
       await run(endiskPath, "backup", "restore", digest, ...recoveryFile, "--to", image);
       await run("cmp", at("written.img"), image);
     }
+
+    const body = [Buffer.alloc(objectBytesMax + 1)];
+    for (const key of names.filter((name) => /^(backups\/|repository.json)/.test(name))) {
+      await client.call({ method: "PUT", key, body });
+    }
+    await run(endiskPath, "backup", "restore", digest, ...recoveryFile, "--to", at("huge.img"));
+    await run("cmp", at("written.img"), at("huge.img"));
   },
 );
 

@@ -43,16 +43,24 @@ export interface BackupStore {
    * - Only a read of a whole object detects damaged fragments and uses others instead.
    */
   readonly isInFragments?: boolean;
-  /**
-   * For a store that may keep versions: the first version of each object, even if a later one or a
-   * delete marker hides it. Object Lock prevents neither. It is empty if there are no versions.
-   */
-  readonly originals?: StoreReader | undefined;
+  /** Present if the store may keep versions. */
+  readonly versions?: StoreVersions | undefined;
   /** The backup servers that make up this store, if any. */
   readonly links?: readonly StoreLink[];
 }
 
-export type StoreReader = Pick<BackupStore, "get" | "list">;
+/** Reads one object, or one version of it. Returns null if that does not exist. */
+export type ReadObject = (range?: ObjectRange) => Promise<FoundObject | null>;
+
+/**
+ * The versions of objects, even if a later one or a delete marker hides them. Object Lock prevents
+ * neither. There are none if the store keeps none, or refuses to list them.
+ */
+export interface StoreVersions {
+  list(prefix: string): AsyncIterable<StoredObject>;
+  /** The oldest come first. They include every version that `lock` has protected. */
+  readersOf(name: string): Promise<ReadObject[]>;
+}
 
 /** One of the backup servers over which a store is spread. */
 export interface StoreLink {

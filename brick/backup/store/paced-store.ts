@@ -5,7 +5,7 @@ import type {
   FoundObject,
   ObjectRange,
   StoredObject,
-  StoreReader,
+  StoreVersions,
 } from "./backup-store.ts";
 
 /** Throttles uploads to an average rate in bytes per second. Reads are not throttled. */
@@ -30,8 +30,8 @@ export class PacedStore implements BackupStore {
     return this.#store.isInFragments ?? false;
   }
 
-  get originals(): StoreReader | undefined {
-    return this.#store.originals;
+  get versions(): StoreVersions | undefined {
+    return this.#store.versions;
   }
 
   async put(name: string, parts: readonly Buffer[]): Promise<void> {

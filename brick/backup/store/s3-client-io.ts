@@ -6,7 +6,7 @@ import { createSecureContext, getCACertificates } from "node:tls";
 import { AwsV4Signer } from "aws4fetch";
 import { joined, totalBytes } from "../../memory/parts.ts";
 import { backoffMs } from "../../platform/pause.ts";
-import { objectBytesMax, StoreError } from "./backup-store.ts";
+import { DamagedObjectError, objectBytesMax, StoreError } from "./backup-store.ts";
 import type { S3Place } from "./s3-address.ts";
 import {
   codeOfReply,
@@ -150,7 +150,8 @@ export class S3Client {
         movedBytes += part.length;
         parts.push(part);
         if (movedBytes - sizeBytes <= (isData ? objectBytesMax : textBytesMax)) continue;
-        throw new StoreError("wrong", `${origin} sent an answer that is too large`);
+        const text = `${origin} sent an answer that is too large`;
+        throw isData ? new DamagedObjectError(text) : new StoreError("wrong", text);
       }
       return {
         status,

@@ -61,6 +61,24 @@ describe("an S3-compatible store", () => {
     }
   });
 
+  test("a lock fails if it could be lifted, or if the object has too many versions", async (t) => {
+    let versionCount = 1;
+    const server = createServer(({ url = "" }, response) => {
+      const version = "<Version><Key>end/a</Key><VersionId>1</VersionId></Version>";
+      const rule = "<Mode>GOVERNANCE</Mode><RetainUntilDate>2100-01-01</RetainUntilDate>";
+      if (url.includes("versioning")) response.end("<Status>Enabled</Status>");
+      else if (url.includes("versions")) response.end(version.repeat(versionCount));
+      else response.end(`<Retention>${rule}</Retention>`);
+    });
+    t.after(() => server.close().closeAllConnections());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const { port } = server.address() as AddressInfo;
+    const store = storeIn(`http://127.0.0.1:${port}`, { accessKeyId: "a", secretAccessKey: "b" });
+    await assert.rejects(store.lock("a", Date.now()), /ignores locks/);
+    versionCount = 101;
+    await assert.rejects(store.lock("a", Date.now()), /more than 100 versions/);
+  });
+
   test("a listing without an end, a huge answer and control codes in a message are stopped", async (t) => {
     let answer = { status: 200, text: "" };
     const server = createServer((_request, response) =>

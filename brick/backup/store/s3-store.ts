@@ -4,7 +4,7 @@ import {
   type ObjectRange,
   type StoredObject,
   StoreError,
-  type StoreReader,
+  type StoreVersions,
 } from "./backup-store.ts";
 import { isObjectName, requireObjectName } from "./object-name.ts";
 import { rangeWithin } from "./object-range.ts";
@@ -17,13 +17,16 @@ import { element, elementsOf, escapeXml, textOf } from "./xml-text.ts";
  * A repository in an S3-compatible store. It needs no conditional writes, which some stores ignore.
  *
  * Locks are S3's Object Lock. They need a bucket that keeps versions. There, deleting an object
- * only hides it, so `remove` deletes all its versions, and `originals` reads what others hide.
+ * only hides it, so `remove` deletes all its versions, and `versions` reads what others hide.
+ * An intruder can add versions before and after ours, so `lock` protects all of them.
  */
 
 /** The maximum number of keys in one batch deletion. */
 const batchNamesMax = 1000;
 /** A listing with more pages than this counts as endless. That is 160 TB of full packs. */
 const pagesMax = 10_000;
+/** Only the oldest versions of an object are read, so one with more than this is not locked. */
+const versionsMax = 100;
 /** Stores may round retention times to whole seconds. */
 const retentionStepMs = 1000;
 
@@ -36,7 +39,7 @@ const unlockedCodes = ["NoSuchObjectLockConfiguration", "ObjectLockConfiguration
 
 interface Version {
   readonly name: string;
-  /** The version id. Empty if the bucket is not versioned. */
+  /** The version id. Empty for the current one, as in a bucket that is not versioned. */
   readonly id: string;
 }
 
@@ -45,9 +48,12 @@ export class S3Store implements ServerAccess {
   readonly #client: S3Client;
   readonly #pageNames: number;
   #keepsVersions: boolean | null = null;
-  readonly originals: StoreReader = {
-    get: (name, range) => this.#getOriginal(name, range),
-    list: (prefix) => this.#listOriginals(prefix),
+  readonly versions: StoreVersions = {
+    list: (prefix) => this.#listVersions(prefix),
+    readersOf: async (name) => {
+      const oldest = await this.#oldestVersions(name, versionsMax);
+      return oldest.map((version) => (range) => this.#get(name, range, queryFor(version)));
+    },
   };
 
   constructor(client: S3Client, pageNames = 1000) {
@@ -84,7 +90,7 @@ export class S3Store implements ServerAccess {
     if (code === "NoSuchKey") return null;
     const head = Buffer.from(String(reply.headers[headHeader] ?? ""), "base64");
     if (code === "InvalidRange") {
-      return { bytes: Buffer.alloc(0), sizeBytes: await this.#size(name), head };
+      return { bytes: Buffer.alloc(0), sizeBytes: await this.#size(name, query), head };
     }
     const sizeBytes = wholeSizeOf(reply);
     if (reply.status === 206 && !asksForNothing(range)) {
@@ -95,16 +101,18 @@ export class S3Store implements ServerAccess {
     return { bytes: reply.body.subarray(from, to), sizeBytes, head };
   }
 
-  async #getOriginal(name: string, range?: ObjectRange): Promise<FoundObject | null> {
-    let oldest: Version | null = null;
-    for await (const version of this.#listOriginals(name)) {
-      if (version.name === name) oldest = version;
+  /** The first `count` versions of an object that hold data, oldest first. */
+  async #oldestVersions(name: string, count: number): Promise<Version[]> {
+    const oldest: Version[] = [];
+    for await (const version of this.#listVersions(name)) {
+      if (version.name === name) oldest.unshift(version);
+      if (oldest.length > count) oldest.pop();
     }
-    return oldest && this.#get(name, range, { versionId: oldest.id });
+    return oldest;
   }
 
   /** Lists all versions that hold data, each object's newest first. */
-  async *#listOriginals(prefix: string): AsyncIterable<StoredObject & Version> {
+  async *#listVersions(prefix: string): AsyncIterable<StoredObject & Version> {
     if (!(this.#keepsVersions ??= await this.#askForVersions())) return;
     const ownPrefix = this.#client.place.prefix;
     for await (const xml of this.#versionPages(prefix, ["AccessDenied"])) {
@@ -232,37 +240,55 @@ export class S3Store implements ServerAccess {
 
   async lock(name: string, untilMs: number): Promise<void> {
     requireObjectName(name);
+    const versions = await this.#oldestVersions(name, versionsMax + 1);
+    if (versions.length > versionsMax) {
+      const text = `has more than ${versionsMax} versions: somebody else writes to this store`;
+      throw new StoreError("wrong", `cannot lock ${name} in ${this.address}, which ${text}`);
+    }
+    for (const version of versions.length > 0 ? versions : [{ name, id: "" }]) {
+      await this.#lockVersion(version, untilMs);
+    }
+  }
+
+  async #lockVersion(version: Version, untilMs: number): Promise<void> {
+    const isLocked = async () => {
+      const lock = await this.#lockOf(version);
+      // Suitable credentials can lift a lock in the mode GOVERNANCE.
+      return lock?.mode === "COMPLIANCE" && lock.untilMs >= untilMs - retentionStepMs;
+    };
     // Read the retention first: a store that does not know `?retention` might treat the PUT below
     // as overwriting the object.
-    if ((await this.#lockedUntilMs(name)) >= untilMs - retentionStepMs) return;
+    if (await isLocked()) return;
     const until = new Date(Math.ceil(untilMs / retentionStepMs) * retentionStepMs).toISOString();
     const rule = [element("Mode", "COMPLIANCE"), element("RetainUntilDate", until)];
     const reply = await this.#client.call({
       method: "PUT",
-      key: name,
-      query: { retention: "" },
+      key: version.name,
+      query: { retention: "", ...queryFor(version) },
       body: [Buffer.from(element("Retention", ...rule))],
       expected: ["InvalidRequest"],
     });
     if (reply.status >= 400) throw this.#withoutLocks();
-    if ((await this.#lockedUntilMs(name)) >= untilMs - retentionStepMs) return;
+    if (await isLocked()) return;
     throw new StoreError("unsupported", `${this.address}: the store ignores locks`);
   }
 
-  /** Returns 0 if the object is not locked. */
-  async #lockedUntilMs(name: string): Promise<number> {
+  /** Returns null if the version is not locked. */
+  async #lockOf(version: Version): Promise<{ mode: string; untilMs: number } | null> {
+    const { name } = version;
     const reply = await this.#client.call({
       method: "GET",
       key: name,
-      query: { retention: "" },
+      query: { retention: "", ...queryFor(version) },
       expected: ["NoSuchKey", "InvalidRequest", ...unlockedCodes],
     });
     const xml = reply.body.toString("utf8");
     const code = reply.status >= 400 ? codeOfReply(reply) : "";
     if (code === "NoSuchKey") throw new StoreError("wrong", `there is no object ${name} to lock`);
-    if (unlockedCodes.includes(code)) return 0;
+    if (unlockedCodes.includes(code)) return null;
     if (code === "" && elementsOf(xml, "Retention").length > 0) {
-      return Date.parse(textOf(xml, "RetainUntilDate")) || 0;
+      const untilMs = Date.parse(textOf(xml, "RetainUntilDate"));
+      return untilMs > 0 ? { mode: textOf(xml, "Mode"), untilMs } : null;
     }
     throw this.#withoutLocks();
   }
@@ -329,16 +355,20 @@ export class S3Store implements ServerAccess {
   /** S3 sends the same error code for a locked object as for a missing permission. */
   async #requireUnlocked(name: string): Promise<void> {
     if (this.#keepsVersions !== true) return;
-    const untilMs = await this.#lockedUntilMs(name);
-    if (untilMs === 0) return;
-    const until = new Date(untilMs).toISOString();
+    const lock = await this.#lockOf({ name, id: "" });
+    if (lock === null) return;
+    const until = new Date(lock.untilMs).toISOString();
     throw new StoreError("locked", `${this.address}/${name} is locked until ${until}`);
   }
 
-  async #size(name: string): Promise<number> {
-    const reply = await this.#client.call({ method: "HEAD", key: name });
+  async #size(name: string, query: Readonly<Record<string, string>>): Promise<number> {
+    const reply = await this.#client.call({ method: "HEAD", key: name, query });
     return Number(reply.headers["content-length"]);
   }
+}
+
+function queryFor({ id }: Version): Record<string, string> {
+  return id === "" ? {} : { versionId: id };
 }
 
 /** Reads one entry of a listing. */

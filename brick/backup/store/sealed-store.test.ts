@@ -5,7 +5,7 @@ import { Prng } from "../../platform/prng.ts";
 import { FakeTime } from "../../platform/testing/fake-time.ts";
 import { KiB } from "../../sizes.ts";
 import { BackupScene } from "../testing/backup-scene.ts";
-import { DamagedObjectError } from "./backup-store.ts";
+import { DamagedObjectError, StoreError, type StoreVersions } from "./backup-store.ts";
 import { newIdentity } from "./repository-key.ts";
 import { SealedStore } from "./sealed-store.ts";
 import { clockOf } from "./testing/fake-clock.ts";
@@ -101,11 +101,25 @@ test("an object that a delete marker or a newer version hides is read, and repor
   await new SealedStore(originals, seal).put("blocks/a", [Buffer.from("locked data")]);
   const reports: string[] = [];
   const onDamage = (what: string) => reports.push(what);
-  const sealed = new SealedStore(Object.assign(latest, { originals }), { ...seal, onDamage });
+  const versions: StoreVersions = {
+    list: (prefix) => originals.list(prefix),
+    readersOf: async (name) =>
+      originals.objects.has(name)
+        ? [
+            async () => ({ bytes: Buffer.from("planted"), sizeBytes: 7 }),
+            () => Promise.reject(new StoreError("denied", "it is archived")),
+            (range) => originals.get(name, range),
+          ]
+        : [],
+  };
+  const sealed = new SealedStore(Object.assign(latest, { versions }), { ...seal, onDamage });
   const read = async () => (await sealed.get("blocks/a", { lastBytes: 4 }))?.bytes.toString();
   assert.equal(await read(), "data");
   await latest.put(sealed.storedName("blocks/a"), [Buffer.alloc(1000)]);
   assert.equal(await read(), "data");
   assert.equal(await sealed.get("blocks/b"), null);
   assert.equal(reports.filter((what) => /deleted or overwritten blocks\/a/.test(what)).length, 2);
+  latest.get = () => Promise.reject(new StoreError("denied", "it has another key"));
+  assert.equal(await read(), "data");
+  await assert.rejects(sealed.get("blocks/b"), /another key/);
 });

@@ -6,8 +6,9 @@ import {
   DamagedObjectError,
   type FoundObject,
   type ObjectRange,
+  type ReadObject,
   type StoredObject,
-  type StoreReader,
+  StoreError,
 } from "./backup-store.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { RepositoryAccess } from "./repository-access.ts";
@@ -92,16 +93,25 @@ export class SealedStore implements BackupStore {
   }
 
   async get(name: string, range?: ObjectRange): Promise<FoundObject | null> {
-    const { originals } = this.#store;
-    const found = await this.#getFresh(this.#store, name, range);
-    if (originals !== undefined && (found === null || found === "damaged")) {
-      const original = await this.#getFresh(originals, name, range);
-      if (original !== null && original !== "damaged") {
-        this.#deps.onDamage?.(`somebody has deleted or overwritten ${name} in ${this.address}`);
-        return original;
-      }
+    const stored = this.storedName(name);
+    const refusals: StoreError[] = [];
+    // An intruder's version may be unreadable: too large, archived, or under a key of theirs.
+    const tryToRead = (read: ReadObject) =>
+      this.#getFresh(read, name, range).catch((error) => {
+        if (!(error instanceof StoreError) || error.fault === "unreachable") throw error;
+        refusals.push(error);
+        return null;
+      });
+    const found = await tryToRead((part) => this.#store.get(stored, part));
+    if (found !== null && found !== "damaged") return found;
+    for (const read of (await this.#store.versions?.readersOf(stored)) ?? []) {
+      const hidden = await tryToRead(read);
+      if (hidden === null || hidden === "damaged") continue;
+      this.#deps.onDamage?.(`somebody has deleted or overwritten ${name} in ${this.address}`);
+      return hidden;
     }
-    if (found !== "damaged") return found;
+    if (refusals.length > 0) throw refusals[0];
+    if (found === null) return null;
     const what = `${name} in ${this.address} is damaged, or was changed`;
     // A range of an erasure-coded object is not checked below this layer. The caller reads the
     // whole object next, which finds the server that is to blame.
@@ -114,11 +124,11 @@ export class SealedStore implements BackupStore {
   }
 
   /** Lists the objects of which the store keeps versions, including hidden ones. */
-  async *listOriginals(prefix: string): AsyncIterable<StoredObject> {
-    if (this.#store.originals !== undefined) yield* this.#list(this.#store.originals, prefix);
+  async *listVersions(prefix: string): AsyncIterable<StoredObject> {
+    if (this.#store.versions !== undefined) yield* this.#list(this.#store.versions, prefix);
   }
 
-  async *#list(from: StoreReader, prefix: string): AsyncIterable<StoredObject> {
+  async *#list(from: Pick<BackupStore, "list">, prefix: string): AsyncIterable<StoredObject> {
     for await (const { name: stored, sizeBytes, storedMs } of from.list(prefix)) {
       const name = stored.slice(0, -nameMacDigits - 1);
       const isOwn = isSameSecret(Buffer.from(stored), Buffer.from(this.storedName(name)));
@@ -134,29 +144,29 @@ export class SealedStore implements BackupStore {
     return this.#store.lock(this.storedName(name), untilMs);
   }
 
-  async #getFresh(from: StoreReader, name: string, range?: ObjectRange): Promise<Found> {
-    const found = await this.#get(from, name, range);
+  async #getFresh(read: ReadObject, name: string, range?: ObjectRange): Promise<Found> {
+    const found = await this.#get(read, name, range);
     if (found !== "damaged" || range === undefined) return found;
     // The object may have been replaced since its header was read.
     this.#heads.delete(name);
-    return this.#get(from, name, range);
+    return this.#get(read, name, range);
   }
 
-  async #get(store: StoreReader, name: string, range?: ObjectRange): Promise<Found> {
+  async #get(read: ReadObject, name: string, range?: ObjectRange): Promise<Found> {
     if (range === undefined) {
-      const whole = await store.get(this.storedName(name));
+      const whole = await read();
       if (whole === null) return null;
       const head = this.#headIn(name, whole.bytes, whole.bytes.length);
       const bytes = head && openPieces(head, 0, whole.bytes.subarray(head.bodyAt));
       return bytes === null ? "damaged" : { bytes, sizeBytes: bytes.length };
     }
-    const head = await this.#headOf(store, name);
+    const head = await this.#headOf(read, name);
     if (head === null || head === "damaged") return head;
     const sizeBytes = head.sizeBytes - head.bodyAt - pieceCountOf(head) * tagBytes;
     const { from, to } = rangeWithin(sizeBytes, range);
     if (to <= from) return { bytes: Buffer.alloc(0), sizeBytes };
     const first = Math.floor(from / pieceBytes);
-    const sealed = await store.get(this.storedName(name), {
+    const sealed = await read({
       fromBytes: head.bodyAt + first * sealedPieceBytes,
       lengthBytes: (Math.ceil(to / pieceBytes) - first) * sealedPieceBytes,
     });
@@ -167,11 +177,11 @@ export class SealedStore implements BackupStore {
     return { bytes: bytes.subarray(from - startBytes, to - startBytes), sizeBytes };
   }
 
-  async #headOf(store: StoreReader, name: string): Promise<Head | null | "damaged"> {
+  async #headOf(read: ReadObject, name: string): Promise<Head | null | "damaged"> {
     const known = this.#heads.get(name);
     if (known !== undefined) return known;
     const lengthBytes = Math.max(...this.#seals.map(({ headBytes }) => headBytes));
-    const start = await store.get(this.storedName(name), { fromBytes: 0, lengthBytes });
+    const start = await read({ fromBytes: 0, lengthBytes });
     if (start === null) return null;
     const head = this.#headIn(name, start.bytes, start.sizeBytes);
     if (head === null) return "damaged";

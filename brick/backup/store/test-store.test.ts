@@ -34,6 +34,14 @@ test("a store without locks passes, with a note that backups cannot be locked", 
   assert.equal(store.objects.size, 0);
 });
 
+test("a lock fails the check if the credentials cannot read versions", async () => {
+  const { failed, store } = await tryStore((store) => {
+    Object.assign(store, { versions: { readersOf: async () => [] } });
+  });
+  assert.match(failed[0]!.result, /versions of a locked object .*check the credentials/);
+  assert.equal(store.objects.size, 0);
+});
+
 test("a store that cannot be written to fails once, with advice", async () => {
   const { checks } = await tryStore(({ faults }) => {
     faults.capacityBytes = 1000;

@@ -107,8 +107,16 @@ async function tryLock(store: BackupStore, clock: Clock, name: string): Promise<
   );
   if (!isRefused) throw new WrongStoreError("the store deleted a locked object");
   await pauseFor(clock, untilMs + lockMarginMs - clock.wallMs());
-  await store.remove([name]);
+  await requireVersions(store, name).finally(() => store.remove([name]));
   return "it could not be deleted before its time";
+}
+
+/** Anybody can hide a locked version, so the lock is of no use unless END may read versions. */
+async function requireVersions({ versions }: BackupStore, name: string): Promise<void> {
+  if (versions === undefined) return;
+  const [read] = await versions.readersOf(name);
+  if (await read?.()) return;
+  throw new StoreError("denied", "the versions of a locked object cannot be listed and read");
 }
 
 const advice: Readonly<Record<StoreFault, string>> = {

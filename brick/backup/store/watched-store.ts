@@ -5,7 +5,7 @@ import {
   type ObjectRange,
   type StoredObject,
   StoreError,
-  type StoreReader,
+  type StoreVersions,
 } from "./backup-store.ts";
 
 /**
@@ -44,12 +44,15 @@ export class WatchedStore implements BackupStore {
     return this.#store.isInFragments ?? false;
   }
 
-  get originals(): StoreReader | undefined {
-    const { originals } = this.#store;
+  get versions(): StoreVersions | undefined {
+    const { versions } = this.#store;
     return (
-      originals && {
-        get: (name, range) => this.watch(originals.get(name, range)),
-        list: (prefix) => this.#watchList(originals.list(prefix)),
+      versions && {
+        list: (prefix) => this.#watchList(versions.list(prefix)),
+        readersOf: async (name) => {
+          const readers = await this.watch(versions.readersOf(name));
+          return readers.map((read) => (range) => this.watch(read(range)));
+        },
       }
     );
   }

@@ -37,8 +37,8 @@ export interface BackupWorker {
   list(access: RepositoryAccess): Promise<FoundBackup[]>;
   /** Deletes a backup. Rejects with the fault `locked` if it is locked. */
   remove(access: RepositoryAccess, backup: string): Promise<void>;
-  /** Locks a backup against deletion. An existing longer lock is kept. */
-  lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void>;
+  /** Locks a backup against deletion; a longer lock is kept. True if the store enforces it. */
+  lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<boolean>;
   /** Applies the retention rule. A volume's newest backup, and locked or used ones, are kept. */
   expire(access: RepositoryAccess, kept: KeptBackups): Promise<void>;
   /** Frees the data that no backup uses any more. `isNow` skips the day of waiting (prune.ts). */

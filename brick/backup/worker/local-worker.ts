@@ -151,8 +151,8 @@ export class LocalWorker implements BackupWorker {
     return this.#with(access, (repository) => removeBackup(repository, backupsFolder + backup));
   }
 
-  async lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void> {
-    await this.#with(access, (repository) =>
+  lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<boolean> {
+    return this.#with(access, (repository) =>
       lockBackup(repository, backupsFolder + backup, untilMs),
     );
   }

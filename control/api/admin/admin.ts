@@ -71,6 +71,8 @@ export class Admin {
   lastRead: Promise<void> | undefined;
   /** Whether this brick may not have applied the last change of this request yet. */
   #isBehind = false;
+  /** What the route wants to tell the caller beside its reply. */
+  readonly warnings: string[] = [];
 
   constructor(deps: AdminDeps, requester: Requester) {
     this.node = deps.node;
@@ -142,7 +144,7 @@ export class Admin {
     return {};
   }
 
-  /** Runs a change. Its reply gets `warnings` if the caller has ended or cut a protection. */
+  /** Runs a change. Its reply gets `warnings`, also if the caller has ended or cut a protection. */
   async withWarnings(act: () => Promise<unknown>): Promise<unknown> {
     const { control } = this.node;
     const { next } = control.events();
@@ -152,7 +154,8 @@ export class Admin {
       .filter(({ kind }) => kind === "protection_ended" || kind === "retention_shortened")
       .filter(({ by }) => by === this.requester.caller?.by)
       .filter(({ project }) => project === (this.project ?? project))
-      .map(({ text }) => (this.project === undefined ? text : withoutRepositories(text)));
+      .map(({ text }) => (this.project === undefined ? text : withoutRepositories(text)))
+      .concat(this.warnings);
     return warnings.length === 0 ? reply : { ...(reply as object), warnings };
   }
 

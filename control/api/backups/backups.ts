@@ -156,18 +156,23 @@ export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<
   return backupView(repository.name, chosen);
 }
 
-export async function lockBackup(admin: Admin, choice: BackupChoice, untilMs: number) {
+export async function lockBackup(admin: Admin, choice: BackupChoice, askedMs: number) {
   const { repository, chosen } = await chosenBackup(admin, choice, "change");
   const { backup, lockedUntilMs } = chosen;
-  const wrong = wrongLockLength(untilMs - (await admin.agreedWallMs()));
+  const wrong = wrongLockLength(askedMs - (await admin.agreedWallMs()));
   if (wrong !== null) throw new Refusal("invalid", `cannot lock backup ${choice.backup}: ${wrong}`);
-  if (untilMs < lockedUntilMs) {
-    // Accept a time up to a second early, since listings round a lock's expiry to whole seconds.
-    if (lockedUntilMs - untilMs < 1000) return backupView(repository.name, chosen);
+  // Accept a time up to a second early, since listings round a lock's expiry to whole seconds.
+  if (askedMs <= lockedUntilMs - 1000) {
     const message = `backup ${choice.backup} is locked until ${timeOf(lockedUntilMs)}, and a lock is never shortened`;
     throw new Refusal("conflict", message);
   }
-  await work(admin, repository, { name: "lock", backup, untilMs });
+  const untilMs = Math.max(askedMs, lockedUntilMs);
+  const isEnforced = await work(admin, repository, { name: "lock", backup, untilMs });
+  if (!isEnforced) {
+    admin.warnings.push(
+      "the store has no Object Lock: END keeps the backup, but anybody with the store's credentials can delete it",
+    );
+  }
   return backupView(repository.name, { ...chosen, lockedUntilMs: untilMs });
 }
 

@@ -500,6 +500,17 @@ async function beginCopied(encrypt = true) {
   return { ...site, store, copyAll, list, move, first };
 }
 
+test("a lock that the store cannot enforce comes with a warning, also if repeated", async () => {
+  const { cluster, store, first } = await beginCopied();
+  const input = { ...first, until: timeOf(cluster.state.wallTimeMs + day) };
+  const lock = async () => warningsIn(await cluster.ask("POST /v1/backups/{backup}/lock", input));
+  store.faults.canLock = false;
+  assert.match((await lock()).join(), /no Object Lock/);
+  assert.match((await lock()).join(), /no Object Lock/);
+  store.faults.canLock = true;
+  assert.deepEqual(await lock(), []);
+});
+
 test("a move to an old copy of a repository names the backups and locks that stay behind", async () => {
   const site = await beginCopied();
   const { api, state } = site.cluster;

@@ -187,6 +187,22 @@ export function examineStore(
       await rejectsWith("locked", () => store.remove([name]));
     });
 
+    if (traits.locks === "hides") {
+      examine("a lock protects a version between those of an intruder", async (store, rig) => {
+        const name = `${folder}/versions-${rig.nowMs()}`;
+        const texts = ["planted", "ours", "hiding"];
+        for (const text of texts) await store.put(name, [Buffer.from(text)]);
+        await store.lock(name, rig.nowMs() + 3_600_000);
+        await rejectsWith("locked", () => store.remove([name]));
+        const readers = await store.versions!.readersOf(name);
+        const left = await Promise.all(readers.map((read) => read()));
+        assert.deepEqual(
+          left.map((found) => found?.bytes.toString()),
+          texts,
+        );
+      });
+    }
+
     examine("what is not there cannot be locked", async (store, rig) => {
       await rejectsWith("wrong", () => store.lock(`${folder}/missing`, rig.nowMs() + 1000));
     });

@@ -91,9 +91,10 @@ export class MemoryWorker implements BackupWorker {
     if (at >= 0) found.splice(at, 1);
   }
 
-  async lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<void> {
+  async lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<boolean> {
     const found = this.#repositories.of(access).find((stored) => stored.backup === backup)!;
     found.lockedUntilMs = Math.max(found.lockedUntilMs, untilMs);
+    return true;
   }
 
   async expire(access: RepositoryAccess, { uuids, keep, used }: KeptBackups): Promise<void> {
