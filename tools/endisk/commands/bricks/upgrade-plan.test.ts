@@ -51,9 +51,9 @@ test("the outcome names a machine that lacks the package, and offers --finish on
 
 test("what a tenant or a paired site can cause does not hold an upgrade up", () => {
   const split = { ...problem("mirror_split_brain", "critical"), subject: "mirror db" };
-  const byRenames = ["protection_moved", "mirror_names_differ"] as const;
+  const byNames = ["protection_moved", "schedule_missing", "mirror_names_differ"] as const;
   const byData = ["quota_reached", "backup_skipped", "copies_blocked", "code_blocked"] as const;
-  const warnings = [...byRenames, ...byData, "mirror_last_copy" as const].map((code) =>
+  const warnings = [...byNames, ...byData, "mirror_last_copy" as const].map((code) =>
     problem(code, "warning"),
   );
   const facts = status([], ...warnings, split);
