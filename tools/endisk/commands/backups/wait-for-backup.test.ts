@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { BackupStatus } from "../../../../control/api/resources/backup-resources.ts";
 import { knownTime } from "../../../../control/api/resources/fields.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
-import { beginInTurn, runOf, whyLacking } from "./wait-for-backup.ts";
+import { beginInTurn, requireSameNames, runOf } from "./wait-for-backup.ts";
 
 function backupStatus(volume: string, lastGoodMs: number, isRunning = false): BackupStatus {
   const run = isRunning ? { doneBytes: 1, totalBytes: 2 } : undefined;
@@ -24,12 +24,15 @@ test("an aborted backup is reported as missing, even if the volume has an older 
   assert.deepEqual(after, { isOver: true, made: [], lacking: ["a", "b"] });
 });
 
-test("a volume that was renamed or deleted meanwhile is not said to have no backup", async () => {
+test("a volume that was renamed or deleted meanwhile is not judged by its old name", async () => {
   const lookUp = async (name: string) => {
     if (name === "gone") throw new CommandError(exitCode.notFound, "there is no such volume");
+    return { name, uuid: "1" };
   };
-  assert.match((await whyLacking(["a"], lookUp)).message, /^no backup was made of a;/);
-  assert.match((await whyLacking(["a", "gone"], lookUp)).message, /^volume gone was renamed or/);
+  const check = (name: string, uuid: string) => requireSameNames([{ name, uuid }], lookUp);
+  await check("a", "1");
+  await assert.rejects(check("gone", "1"), /volume gone was renamed or/);
+  await assert.rejects(check("taken", "2"), /volume taken was renamed or/);
 });
 
 test("a backup waits for one that a schedule has begun, but not for ever", async () => {

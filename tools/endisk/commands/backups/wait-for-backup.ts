@@ -6,24 +6,30 @@ import { showProgress } from "../../command-line/screen-io.ts";
 import { type AdminOptions, ask, askPatiently } from "../admin.ts";
 import { noteOnInterrupt, pollEveryMs, showJob } from "../wait-for-job.ts";
 
+interface Named {
+  readonly name: string;
+  readonly uuid: string;
+}
+
 /** Starts a backup of the volumes, and shows its progress until it has ended. */
 export async function waitForBackups(
   options: AdminOptions,
   given: string[],
   repository: string,
 ): Promise<BackupStatus[]> {
-  // The status has names, and the user may have given uuids.
-  const volumes: string[] = [];
-  for (const name of given) {
-    volumes.push((await ask(options, "GET /v1/volumes/{name}", { name })).name);
-  }
+  const lookUp = (name: string) => ask(options, "GET /v1/volumes/{name}", { name });
+  const chosen: Named[] = [];
+  for (const name of given) chosen.push(await lookUp(name));
+  // The status has names. The request has uuids, as a name may change hands during the wait.
+  const volumes = chosen.map(({ name }) => name);
+  const uuids = chosen.map(({ uuid }) => uuid);
   const ofRun = (backupStatuses: readonly BackupStatus[]) =>
     backupStatuses.filter(
       (status) => status.repository === repository && volumes.includes(status.volume),
     );
   const before = await beginInTurn(
     async () => ofRun((await ask(options, "GET /v1/backup-status")).items),
-    () => ask(options, "POST /v1/backups", { volumes: given, repository }),
+    () => ask(options, "POST /v1/backups", { volumes: uuids, repository }),
   );
   const stopTelling = noteOnInterrupt("`endisk backup status` shows how far it is");
   for (;;) {
@@ -33,10 +39,10 @@ export async function waitForBackups(
     else if (run !== null) {
       showProgress(null);
       stopTelling();
+      await requireSameNames(chosen, lookUp);
       if (run.lacking.length === 0) return run.made;
-      throw await whyLacking(run.lacking, (name) =>
-        ask(options, "GET /v1/volumes/{name}", { name }),
-      );
+      const message = `no backup was made of ${run.lacking.join(", ")}; \`endisk events\` says what happened`;
+      throw new CommandError(exitCode.failed, message);
     }
     await sleep(pollEveryMs);
   }
@@ -72,22 +78,19 @@ export async function beginInTurn(
   }
 }
 
-/** The status has no row for a name that is gone, though the backup of that volume goes on. */
-export async function whyLacking(
-  names: readonly string[],
-  lookUp: (name: string) => Promise<unknown>,
-): Promise<CommandError> {
-  for (const name of names) {
-    try {
-      await lookUp(name);
-    } catch (error) {
+/** The status goes by names, so it says nothing about a volume that has lost its name. */
+export async function requireSameNames(
+  volumes: readonly Named[],
+  lookUp: (name: string) => Promise<Named>,
+): Promise<void> {
+  for (const { name, uuid } of volumes) {
+    const found = await lookUp(name).catch((error) => {
       if (!(error instanceof CommandError) || error.exit !== exitCode.notFound) throw error;
-      const message = `volume ${name} was renamed or deleted during its backup; \`endisk status\` shows whether the backup goes on, and \`endisk backup list\` whether it is complete`;
-      return new CommandError(exitCode.notFound, message);
-    }
+    });
+    if (found?.uuid === uuid) continue;
+    const message = `volume ${name} was renamed or deleted during its backup; \`endisk status\` shows whether the backup goes on, and \`endisk backup list\` whether it is complete`;
+    throw new CommandError(exitCode.notFound, message);
   }
-  const message = `no backup was made of ${names.join(", ")}; \`endisk events\` says what happened`;
-  return new CommandError(exitCode.failed, message);
 }
 
 type Run =
