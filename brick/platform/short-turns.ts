@@ -1,4 +1,5 @@
 import { KiB } from "../sizes.ts";
+import { nextTurn } from "./pause.ts";
 import type { Clock } from "./platform.ts";
 
 /** The fixed CPU cost per chunk (look-ups, bookkeeping), expressed as an equivalent in bytes. */
@@ -28,6 +29,6 @@ export class ShortTurns {
   /** Yields to the event loop, and starts a new turn's budget. */
   next(): Promise<void> {
     this.#leftBytes = turnBytes;
-    return new Promise((resolve) => this.#clock.soon(resolve));
+    return nextTurn(this.#clock);
   }
 }

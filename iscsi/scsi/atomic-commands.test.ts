@@ -1,7 +1,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { VolumeTask } from "../../brick/volume/volume.ts";
-import { pattern, read10, type TestInitiator, target, write10 } from "../testing/initiator.ts";
+import {
+  ManualClock,
+  pattern,
+  read10,
+  type TestInitiator,
+  target,
+  write10,
+} from "../testing/initiator.ts";
 import { MemoryVolume } from "../testing/memory-volume.ts";
 import { orWrite } from "./atomic-commands.ts";
 import { addNexus, makeLogicalUnit } from "./logical-unit.ts";
@@ -85,7 +92,15 @@ test("a long ORWRITE is split into several smaller operations", async () => {
   cdb.writeUInt32BE(count, 10);
   const dataOut = [data.subarray(0, 1000), data.subarray(1000)];
   const volumeTask = new VolumeTask(nexus.id, unit.noticeNext);
-  const session = { unit, nexus, luns: [0], attachedUnits: [], queriesTasks: false, volumeTask };
+  const session = {
+    unit,
+    nexus,
+    luns: [0],
+    attachedUnits: [],
+    queriesTasks: false,
+    clock: new ManualClock(),
+    volumeTask,
+  };
   const sizes = { dataOutBytes: data.length, expectedBytes: data.length, dataOutMemory: null };
   assert.equal((await orWrite({ ...session, cdb, dataOut, ...sizes })).status, 0);
   const reply = await volume.read(512, data.length);

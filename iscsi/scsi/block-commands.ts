@@ -1,5 +1,5 @@
 import { firstDifference } from "../../brick/memory/parts.ts";
-import type { Volume, VolumeTask } from "../../brick/volume/volume.ts";
+import { nextTurn } from "../../brick/platform/pause.ts";
 import { stepBytesMax, transferBytesMax } from "../wire/limits.ts";
 import { type BlockRange, blockBytes, blockRange } from "./cdb.ts";
 import {
@@ -77,7 +77,10 @@ export function read(command: ScsiCommand): ScsiResult | Promise<ScsiResult> {
   const { lba, blocks } = range;
   if (blocks === 0) return good;
   const lengthBytes = blocks * blockBytes;
-  return unit.volume.read(lba * blockBytes, lengthBytes, command.volumeTask).then((reply) => {
+  // The portal has reserved memory only for what the initiator expects. The rest is the residual.
+  const expectedBlocks = Math.max(1, Math.ceil(command.expectedBytes / blockBytes));
+  const readBytes = Math.min(blocks, expectedBlocks) * blockBytes;
+  return unit.volume.read(lba * blockBytes, readBytes, command.volumeTask).then((reply) => {
     if (!reply.ok) return faultResult(reply.fault);
     return dataResult(reply.buffers, lengthBytes, reply.release);
   });
@@ -140,7 +143,7 @@ export async function verify(command: ScsiCommand): Promise<ScsiResult> {
   const short = shortDataResult(command, verifyDataBytes(unit, cdb));
   if (short !== null) return short;
   const data = byteCheck(cdb) === 0 ? null : Buffer.concat(command.dataOut);
-  return compareRange(unit.volume, blockRange(cdb), data, command.volumeTask);
+  return compareRange(command, blockRange(cdb), data);
 }
 
 export function writeAndVerifyDataBytes(unit: LogicalUnit, cdb: Buffer): number {
@@ -148,21 +151,20 @@ export function writeAndVerifyDataBytes(unit: LogicalUnit, cdb: Buffer): number 
 }
 
 export async function writeAndVerify(command: ScsiCommand): Promise<ScsiResult> {
-  const { unit, cdb } = command;
+  const { cdb } = command;
   if (byteCheck(cdb) > 1) return refused(invalidFieldInCdb(1, 2));
   const written = await writeData(command);
   if (written.status !== scsiStatus.good) return written;
   const data = byteCheck(cdb) === 0 ? null : Buffer.concat(command.dataOut);
   const range = { lba: blockRange(cdb).lba, blocks: command.dataOutBytes / blockBytes };
-  return compareRange(unit.volume, range, data, command.volumeTask);
+  return compareRange(command, range, data);
 }
 
 /** Reads a range in steps and compares it with `data`, repeated to the length of the range. */
 async function compareRange(
-  volume: Volume,
+  { unit: { volume }, volumeTask: task, clock }: ScsiCommand,
   range: BlockRange,
   data: Buffer | null,
-  task: VolumeTask,
 ): Promise<ScsiResult> {
   const totalBytes = range.blocks * blockBytes;
   for (let done = 0; done < totalBytes; ) {
@@ -175,6 +177,8 @@ async function compareRange(
       if (difference !== null) return refused(miscompare(done + difference));
     }
     done += lengthBytes;
+    // Cached and empty ranges need no I/O, and the range may be terabytes long.
+    await nextTurn(clock);
   }
   return good;
 }

@@ -1,6 +1,7 @@
 import { assertNever } from "../../brick/assert.ts";
 import type { ReservationKind } from "../../brick/logical-unit/conflicts.ts";
 import type { LentMemory } from "../../brick/memory/lent-memory.ts";
+import type { Clock } from "../../brick/platform/platform.ts";
 import type { VolumeFault, VolumeTask } from "../../brick/volume/volume.ts";
 import type { AttachedUnit, LogicalUnit, Nexus } from "./logical-unit.ts";
 import { miscompare, type Question, type Sense, scsiStatus, sense } from "./sense.ts";
@@ -24,6 +25,7 @@ export interface ScsiCommand {
   /** The transfer length that the initiator announced. It may differ from the CDB's. */
   readonly expectedBytes: number;
   readonly volumeTask: VolumeTask;
+  readonly clock: Clock;
 }
 
 export interface ScsiResult {
@@ -31,6 +33,7 @@ export interface ScsiResult {
   readonly sense: Sense | null;
   /** Data-In; the transport truncates it to the length that the initiator expects. */
   readonly data: readonly Buffer[];
+  /** The length before that, for the residual. `data` may lack what would be truncated. */
   readonly dataBytes: number;
   /** Releases the memory of `data`. Call it only after the data have been sent. */
   readonly release?: (() => void) | undefined;

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { giveBack, LentMemory } from "../../brick/memory/lent-memory.ts";
 import { VolumeTask } from "../../brick/volume/volume.ts";
-import { target } from "../testing/initiator.ts";
+import { ManualClock, target } from "../testing/initiator.ts";
 import { MemoryVolume } from "../testing/memory-volume.ts";
 import { stepBytesMax } from "../wire/limits.ts";
 import { commandRows, findCommand } from "./command-table.ts";
@@ -52,6 +52,7 @@ test("any CDB with any data gets a well-formed answer", async () => {
           `${wanted} bytes of ${cdb.toString("hex")}`,
         );
         const length = { nothing: 0, half: wanted >>> 1, all: wanted }[sent];
+        const expectedBytes = wanted > 0 ? length : { nothing: 0, half: 700, all: sizeBytes }[sent];
         const dataOut = length === 0 ? [] : [Buffer.alloc(length, Buffer.from([...data, 1]))];
         const received = new LentMemory();
         for (const buffer of dataOut) received.add(() => giveBack(buffer));
@@ -65,10 +66,11 @@ test("any CDB with any data gets a well-formed answer", async () => {
               luns: [0],
               attachedUnits: peers,
               queriesTasks: true,
+              clock: new ManualClock(),
               cdb,
               volumeTask: task,
             },
-            ...{ dataOut, dataOutBytes: length, expectedBytes: length, dataOutMemory: received },
+            ...{ dataOut, dataOutBytes: length, expectedBytes, dataOutMemory: received },
           },
           row,
           wanted,
@@ -76,7 +78,8 @@ test("any CDB with any data gets a well-formed answer", async () => {
         const name = `${row?.name}: ${cdb.toString("hex")}`;
         assert(statuses.has(result.status), name);
         const bytes = result.data.reduce((sum, buffer) => sum + buffer.length, 0);
-        assert.equal(bytes, result.dataBytes, name);
+        assert(bytes <= result.dataBytes, name);
+        assert(bytes >= Math.min(result.dataBytes, expectedBytes), name);
         assert(bytes <= Math.max(sizeBytes, stepBytesMax), name);
         assert.equal(result.status === scsiStatus.checkCondition, result.sense !== null, name);
         if (result.sense === null) continue;
@@ -102,7 +105,15 @@ test("WRITE AND VERIFY keeps its data buffers for the comparison; WRITE releases
     received.add(() => giveBack(data));
     const result = await runCommand(
       {
-        ...{ unit, nexus, luns: [0], attachedUnits: [{ unit, nexus }], queriesTasks: true, cdb },
+        ...{
+          unit,
+          nexus,
+          luns: [0],
+          attachedUnits: [{ unit, nexus }],
+          queriesTasks: true,
+          clock: new ManualClock(),
+          cdb,
+        },
         ...{ dataOut: [data], dataOutBytes: 1024, expectedBytes: 1024, dataOutMemory: received },
         volumeTask: new VolumeTask(nexus.id, unit.noticeNext),
       },

@@ -80,6 +80,7 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
     failure: null,
     damaged: false,
     volumeTask: null,
+    clock: session.portalGroup.clock,
     onSettled: null,
   };
   if (task.unsolicited && session.parameters.initialR2t) {

@@ -193,6 +193,20 @@ test("a second request to abort a write also waits until that has settled", asyn
   }
 });
 
+test("a long VERIFY lets the event loop run, even if its reads need no I/O", async (t) => {
+  const { initiator, volume } = await attach();
+  const read = t.mock.method(volume, "read");
+  const verifyFourMiB = Buffer.from("2f000000000000200000", "hex");
+  const readsInFirstTurn = new Promise((resolve) => {
+    setImmediate(() => resolve(read.mock.callCount()));
+  });
+  initiator.command(verifyFourMiB, {});
+  assert.equal(await readsInFirstTurn, 1);
+  for (let turn = 0; turn < 4; turn += 1) await settled();
+  assert.equal((await initiator.outcome()).status, 0);
+  assert.equal(read.mock.callCount(), 4);
+});
+
 test("an impossible task management request is answered with the reason", async () => {
   const { initiator } = await attach();
   const ask = (fields: object) => {

@@ -116,6 +116,13 @@ test("Data-In is split at the initiator's limits, with the status in the last PD
   );
 });
 
+test("a READ takes no more memory than its initiator has announced", async (t) => {
+  const { initiator, volume } = await attach();
+  const read = t.mock.method(volume, "read");
+  assert.equal((await initiator.read(read10(0, 2048), 600)).data.length, 600);
+  assert.equal(read.mock.calls[0]!.arguments[1], 1024);
+});
+
 test("responses report a residual if the data are longer or shorter than expected", async () => {
   const { initiator } = await attach();
   const under = await initiator.read(read10(0, 1), 2000);

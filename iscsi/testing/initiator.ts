@@ -228,6 +228,8 @@ export class TestInitiator {
 
   async outcome(): Promise<CommandOutcome> {
     await settled();
+    // VERIFY gives up one turn of the event loop after each step.
+    await settled();
     const data: Buffer[] = [];
     for (const answer of this.takeAnswers()) {
       if (answer.opcode === dataIn.opcode) {

@@ -2,6 +2,15 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks a rule that lets a brick hash each byte once, and copy none. */
 export const dataPathMutants: readonly Mutant[] = [
+  ...inFile("iscsi/session/transfer.test.ts", [
+    {
+      name: "a READ that announces few bytes gets past the portal's memory budget",
+      file: "iscsi/scsi/block-commands.ts",
+      text: "blockBytes, readBytes,",
+      instead: "blockBytes, lengthBytes,",
+      scenario: "a READ takes no more memory than its initiator has announced",
+    },
+  ]),
   ...inFile("iscsi/session/session.test.ts", [
     {
       name: "a second ABORT TASK is answered while the write may still land",
@@ -9,6 +18,22 @@ export const dataPathMutants: readonly Mutant[] = [
       text: "task === undefined || task.lun",
       instead: "task === undefined || task.aborted || task.lun",
       scenario: "a second request to abort a write also waits until that has settled",
+    },
+    {
+      name: "one VERIFY of an empty volume freezes the brick",
+      file: "iscsi/scsi/block-commands.ts",
+      text: "await nextTurn(clock);",
+      instead: ";",
+      scenario: "a long VERIFY lets the event loop run, even if its reads need no I/O",
+    },
+  ]),
+  ...inFile("brick/volume/gateway/gateway-faults.slow.test.ts", [
+    {
+      name: "any number of GET LBA STATUS commands run at once",
+      file: "brick/volume/gateway/gateway-allocation.ts",
+      text: "KeyedTurns(queriesAtOnceMax)",
+      instead: "KeyedTurns(Infinity)",
+      scenario: "a flood of GET LBA STATUS runs two at a time, and ends with the gateway",
     },
   ]),
   ...inFile("brick/chunk/outboard.test.ts", [

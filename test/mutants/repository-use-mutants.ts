@@ -58,8 +58,8 @@ export const repositoryUseMutants: readonly Mutant[] = [
     {
       name: "a newer version hides a locked object",
       file: "brick/backup/store/sealed-store.ts",
-      text: '(found === null || found === "damaged")',
-      instead: "found === null",
+      text: "(await this.#store.versions?.readersOf(stored)) ?? []",
+      instead: "(found === null && (await this.#store.versions?.readersOf(stored))) || []",
       scenario: "an object that a delete marker or a newer version hides is read, and reported",
     },
   ]),

@@ -1,6 +1,8 @@
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { lookupGrainsMax, type MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
+import { KeyedTurns } from "../../platform/keyed-turns.ts";
+import { nextTurn } from "../../platform/pause.ts";
 import { grainBytes } from "../../sizes.ts";
 import type { VolumeAllocation } from "../volume.ts";
 import { AllocationRuns } from "./allocation-runs.ts";
@@ -20,6 +22,8 @@ const lookupsMax = 16;
 /** How much written data an answer describes, if its query is not part of a scan. */
 const probeBytes = 16 * grainBytes;
 const endsMax = 32;
+/** A query can take 15 ms of CPU time, so hundreds at once would cost the brick its lease. */
+const queriesAtOnceMax = 2;
 
 const noGrains: ReadonlyMap<number, readonly Extent[]> = new Map();
 
@@ -46,6 +50,7 @@ export class Allocations {
   readonly #waits = new Set<() => void>();
   /** Where the first runs of the last answers ended. Scans go on there. */
   readonly #ends = [0];
+  readonly #turns = new KeyedTurns(queriesAtOnceMax);
 
   constructor(attached: AttachedVolume, crossShardWrites: CrossShardWrites) {
     this.#attached = attached;
@@ -63,20 +68,31 @@ export class Allocations {
    * The command has no length, and qemu-nbd sends it before every read. So a query for one run at a
    * random place first probes a short range, which spares the look-ups and the wait for far writes.
    */
-  async run(
+  run(
     offsetBytes: number,
     lengthBytes: number,
     runsMax: number,
     origin: Origin,
   ): Promise<VolumeAllocation> {
+    const attached = this.#attached;
+    const deadlineMs = attached.nowMs() + attached.options.operationDeadlineMs;
+    const scan = (bytes: number) => this.#scan(offsetBytes, bytes, runsMax, origin, deadlineMs);
     const probes = runsMax === 1 && !this.#ends.includes(offsetBytes) && lengthBytes > probeBytes;
-    let reply = await this.#scan(offsetBytes, probes ? probeBytes : lengthBytes, runsMax, origin);
-    if (probes && reply.ok && !reply.runs[0]!.mapped && reply.runs[0]!.lengthBytes === probeBytes) {
-      reply = await this.#scan(offsetBytes, lengthBytes, runsMax, origin);
-    }
-    if (reply.ok) this.#ends.push(offsetBytes + (reply.runs[0]?.lengthBytes ?? 0));
-    if (this.#ends.length > endsMax) this.#ends.shift();
-    return reply;
+    return this.#turns.run("", async () => {
+      // Look-ups on this brick may need no I/O, so let other work in between two queries.
+      await nextTurn(attached.platform.clock);
+      if (attached.isEnded() || attached.nowMs() >= deadlineMs) {
+        return { ok: false, fault: attached.endFault() };
+      }
+      if (origin.task?.cancelled) return { ok: false, fault: { code: "cancelled" } };
+      let reply = await scan(probes ? probeBytes : lengthBytes);
+      const first = reply.ok ? reply.runs[0] : undefined;
+      if (probes && first?.lengthBytes === probeBytes && !first.mapped)
+        reply = await scan(lengthBytes);
+      if (reply.ok) this.#ends.push(offsetBytes + (reply.runs[0]?.lengthBytes ?? 0));
+      if (this.#ends.length > endsMax) this.#ends.shift();
+      return reply;
+    });
   }
 
   async #scan(
@@ -84,10 +100,10 @@ export class Allocations {
     lengthBytes: number,
     runsMax: number,
     origin: Origin,
+    deadlineMs: number,
   ): Promise<VolumeAllocation> {
     const asked = { task: origin.task ?? null, portal: origin.portal ?? null };
     const list = new AllocationRuns(offsetBytes, lengthBytes, runsMax);
-    const deadlineMs = this.#attached.nowMs() + this.#attached.options.operationDeadlineMs;
     const readableBytes = Math.min(lengthBytes, grainsMax * grainBytes);
     if (!(await this.#whenReadable(offsetBytes, readableBytes, deadlineMs))) {
       return { ok: false, fault: unavailable("a write or a shard before it did not end in time") };

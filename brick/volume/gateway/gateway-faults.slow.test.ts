@@ -576,6 +576,21 @@ test("GET LBA STATUS caches empty ranges until they are written", async () => {
   assert.deepEqual(await empty(), { lengthBytes: 64 * KiB, mapped: false });
 });
 
+test("a flood of GET LBA STATUS runs two at a time, and ends with the gateway", async () => {
+  const bench = makeBench(makeCluster(15), uncached);
+  const { cluster, gateway, lease, stats } = bench;
+  await write(bench, 0, large);
+  const before = stats.lookups;
+  lease.valid = false;
+  const flood = Array.from({ length: 100 }, () => gateway.allocation(0, 64 * KiB, 2));
+  await cluster.time.run(500);
+  assert.equal(stats.lookups - before, 2);
+  gateway.end("deleted");
+  for (const reply of await cluster.time.until(Promise.all(flood))) {
+    assert.deepEqual(reply, { ok: false, fault: { code: "deleted" } });
+  }
+});
+
 test("GET LBA STATUS waits for the lease, and fails when the gateway stops", async () => {
   const bench = makeBench(makeCluster(15), uncached);
   const { cluster, gateway, lease } = bench;

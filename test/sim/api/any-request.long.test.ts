@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
+import type { Clock } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { VolumeTask } from "../../../brick/volume/volume.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
@@ -72,14 +73,14 @@ class Fuzzer {
     if (volume === undefined) return;
     const targetName = targetNameOf(volumeAsked);
     const unit = makeLogicalUnit({ volume, targetName, portalGroupTag: node.number });
-    const { status, name } = await this.#answer(this.#runAnyCommand(unit));
+    const { status, name } = await this.#answer(this.#runAnyCommand(unit, node.platform.clock));
     assert.ok(
       Object.values(scsiStatus).some((known) => known === status),
       `${name}: ${status}`,
     );
   }
 
-  async #runAnyCommand(unit: LogicalUnit): Promise<{ status: number; name: string }> {
+  async #runAnyCommand(unit: LogicalUnit, clock: Clock): Promise<{ status: number; name: string }> {
     const nexus = addNexus(
       unit,
       `iqn.2026-11.test:host,i,0x80000000000${this.#prng.between(1, 3)}`,
@@ -97,6 +98,7 @@ class Fuzzer {
           luns: [0],
           attachedUnits: [{ unit, nexus }],
           queriesTasks: true,
+          clock,
           cdb,
           volumeTask: task,
         },
