@@ -27,7 +27,7 @@ export const dataPathMutants: readonly Mutant[] = [
       scenario: "a long VERIFY lets the event loop run, even if its reads need no I/O",
     },
   ]),
-  ...inFile("brick/volume/gateway/gateway-faults.slow.test.ts", [
+  ...inFile("brick/volume/gateway/gateway-allocation.test.ts", [
     {
       name: "any number of GET LBA STATUS commands run at once",
       file: "brick/volume/gateway/gateway-allocation.ts",

@@ -2,15 +2,13 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant makes END trust a store or a backup server. */
 export const hostileStoreMutants: readonly Mutant[] = [
-  ...inFile("test/real/object-stores.test.ts", [
-    {
-      name: "a lock protects only an object's current version",
-      file: "brick/backup/store/s3-store.ts",
-      text: "versions.length > 0 ? versions : ",
-      instead: "",
-      scenario: "a lock protects a version between those of an intruder",
-    },
-  ]),
+  {
+    name: "a lock protects only an object's current version",
+    file: "brick/backup/store/s3-store.ts",
+    text: "versions.length > 0 ? versions : ",
+    instead: "",
+    caughtBy: ["test/real/object-stores.test.ts"],
+  },
   ...inFile("brick/backup/store/sealed-store.test.ts", [
     {
       name: "only the oldest version of a hidden object is tried",

@@ -1,0 +1,96 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  makeBench,
+  makeCluster,
+  uncached,
+  write,
+} from "../../../test/testing/volume/gateway-bench.ts";
+import { fillWith } from "../../../test/testing/volume/sector-model.ts";
+import { KiB, MiB } from "../../sizes.ts";
+
+const large = fillWith(77, 128);
+
+test("GET LBA STATUS returns mapped and unmapped ranges, up to the requested number", async () => {
+  const bench = makeBench(makeCluster(12), uncached);
+  const { cluster, gateway } = bench;
+  await write(bench, 64 * KiB, fillWith(1, 128));
+  await write(bench, 128 * KiB, fillWith(2, 8));
+  await write(bench, 130 * 1024 * KiB, fillWith(3, 8));
+  const whole = await cluster.time.until(gateway.allocation(0, 131 * 1024 * KiB, 100));
+  assert.deepEqual(whole.ok && whole.runs, [
+    { lengthBytes: 64 * KiB, mapped: false },
+    { lengthBytes: 68 * KiB, mapped: true },
+    { lengthBytes: (130 * 1024 - 132) * KiB, mapped: false },
+    { lengthBytes: 4 * KiB, mapped: true },
+    { lengthBytes: 1020 * KiB, mapped: false },
+  ]);
+  const some = await cluster.time.until(gateway.allocation(66 * KiB, 64 * KiB, 1));
+  assert.deepEqual(some.ok && some.runs, [{ lengthBytes: 64 * KiB, mapped: true }]);
+});
+
+test("GET LBA STATUS looks only a MiB ahead at a random place, and further in a scan", async () => {
+  const bench = makeBench(makeCluster(13), uncached);
+  for (let at = 0; at < 4; at += 1) await write(bench, at * MiB, fillWith(at + 1, 2048));
+  const runsAt = async (offsetBytes: number, runsMax = 1) => {
+    const asked = bench.gateway.allocation(offsetBytes, 64 * MiB, runsMax);
+    const found = await bench.cluster.time.until(asked);
+    return found.ok && found.runs.map(({ lengthBytes }) => lengthBytes / MiB);
+  };
+  assert.deepEqual(await runsAt(MiB), [1]);
+  assert.deepEqual(await runsAt(8 * MiB), [64]);
+  assert.deepEqual(await runsAt(2 * MiB), [2]);
+  assert.deepEqual(await runsAt(MiB, 2), [3, 61]);
+});
+
+test("GET LBA STATUS caches empty ranges until they are written", async () => {
+  const bench = makeBench(makeCluster(14), uncached);
+  const { cluster, gateway, stats } = bench;
+  const farBytes = (256 * 1024 - 64) * KiB;
+  const empty = async () => {
+    const found = await cluster.time.until(gateway.allocation(64 * KiB, farBytes, 1));
+    assert.ok(found.ok);
+    return found.runs[0]!;
+  };
+  assert.deepEqual(await empty(), { lengthBytes: farBytes, mapped: false });
+  const asked = stats.lookups;
+  assert.ok(asked > 0);
+  assert.deepEqual(await empty(), { lengthBytes: farBytes, mapped: false });
+  assert.equal(stats.lookups, asked);
+  await write(bench, 128 * KiB, fillWith(1, 8));
+  assert.deepEqual(await empty(), { lengthBytes: 64 * KiB, mapped: false });
+});
+
+test("a flood of GET LBA STATUS runs two at a time, and ends with the gateway", async () => {
+  const bench = makeBench(makeCluster(15), uncached);
+  const { cluster, gateway, lease, stats } = bench;
+  await write(bench, 0, large);
+  const before = stats.lookups;
+  lease.valid = false;
+  const flood = Array.from({ length: 100 }, () => gateway.allocation(0, 64 * KiB, 2));
+  await cluster.time.run(500);
+  assert.equal(stats.lookups - before, 2);
+  gateway.end("deleted");
+  for (const reply of await cluster.time.until(Promise.all(flood))) {
+    assert.deepEqual(reply, { ok: false, fault: { code: "deleted" } });
+  }
+});
+
+test("GET LBA STATUS waits for the lease, and fails when the gateway stops", async () => {
+  const bench = makeBench(makeCluster(15), uncached);
+  const { cluster, gateway, lease } = bench;
+  lease.valid = false;
+  let ended = 0;
+  const ask = () => gateway.allocation(0, 64 * KiB, 1).finally(() => (ended += 1));
+  const first = ask();
+  await cluster.time.run(500);
+  assert.equal(ended, 0);
+  lease.valid = true;
+  const found = await cluster.time.until(first);
+  assert.deepEqual(found, { ok: true, runs: [{ lengthBytes: 64 * KiB, mapped: false }] });
+  lease.valid = false;
+  const second = ask();
+  await cluster.time.run(500);
+  gateway.end("deleted");
+  assert.deepEqual(await cluster.time.until(second), { ok: false, fault: { code: "deleted" } });
+});
