@@ -66,6 +66,7 @@ export interface ListedBackup {
 }
 
 export const backupsFolder = "backups/";
+export const locksFolder = "locks/";
 export const unfinishedFolder = "unfinished/";
 
 /**

@@ -4,7 +4,7 @@ import { withVersion } from "../format-versions.ts";
 import { json } from "../rpc/message.ts";
 import { isSameSecret } from "../same-secret.ts";
 import { unlessDamaged } from "./pack-reader.ts";
-import { type BackupStore, requireKnownVersion } from "./store/backup-store.ts";
+import { type BackupStore, isRefusal, requireKnownVersion } from "./store/backup-store.ts";
 import { keyFor, macOf } from "./store/repository-key.ts";
 
 /**
@@ -42,7 +42,12 @@ export async function readRepositoryFile(
   store: BackupStore,
   identity: string,
 ): Promise<RepositoryFacts | "missing" | "foreign"> {
-  const found = await unlessDamaged(store.get(repositoryFileName));
+  const found = await unlessDamaged(store.get(repositoryFileName)).catch(async (error) => {
+    // An intruder can put a version on top that the store refuses to send.
+    const versions = isRefusal(error) ? await store.versions?.readersOf(repositoryFileName) : [];
+    if (versions !== undefined && versions.length > 1) return { bytes: Buffer.alloc(0) };
+    throw error;
+  });
   if (found === null) return "missing";
   const file = json(fileSchema).decode(found.bytes);
   if (file === null || !isSameSecret(Buffer.from(file.mac, "hex"), macOfFacts(identity, file))) {

@@ -6,6 +6,7 @@ import {
   decodeBackup,
   encodeBackup,
   type ListedBackup,
+  locksFolder,
   type NamedBackup,
   topOf,
 } from "./backup-record.ts";
@@ -142,8 +143,8 @@ export class Repository {
     // A set, because a store may list a name more than once.
     const names = new Set<string>();
     for await (const { name } of this.objects.list(prefix)) names.add(name);
-    if (!prefix.startsWith(backupsFolder)) return [...names];
-    // END deletes all versions. So a backup that has any left was hidden by somebody else.
+    if (!prefix.startsWith(backupsFolder) && prefix !== locksFolder) return [...names];
+    // END deletes all versions. So somebody else has hidden a backup or lock that has any left.
     for await (const { name } of this.objects.listVersions(prefix)) names.add(name);
     return [...names].sort();
   }

@@ -1,14 +1,13 @@
 import { type KeepRule, keptBy } from "../cluster/records/keep-rule.ts";
-import { backupIdOf, backupsFolder, type NamedBackup } from "./backup-record.ts";
+import { backupIdOf, backupsFolder, locksFolder, type NamedBackup } from "./backup-record.ts";
 import type { Repository } from "./repository.ts";
 import { repositoryFileName, scriptName } from "./repository-file.ts";
-import { StoreError } from "./store/backup-store.ts";
+import { canReadVersions, StoreError } from "./store/backup-store.ts";
 import { storeNowMs, storeNowOrEarlierMs } from "./store-time.ts";
 import { packsOf } from "./used-places.ts";
 
 /** Which backups are kept: locks, retention and deletion. All times are those of the store. */
 
-const locksFolder = "locks/";
 const reserveMs = 3 * 24 * 3_600_000;
 /** No lock can be shortened, so a reservation trusts a store's date only this far ahead. */
 const storeAheadMsMax = 30 * 24 * 3_600_000;
@@ -31,11 +30,11 @@ export async function locksIn(repository: Repository): Promise<Map<string, numbe
  * Each lock is an immutable object with its expiry time in its name, and the latest expiry applies.
  * So no lock can shorten another, even if two are created concurrently.
  */
-async function lockObjects({
-  objects,
-}: Repository): Promise<Map<string, { untilMs: number; names: string[] }>> {
+async function lockObjects(
+  repository: Repository,
+): Promise<Map<string, { untilMs: number; names: string[] }>> {
   const locks = new Map<string, { untilMs: number; names: string[] }>();
-  for await (const { name } of objects.list(locksFolder)) {
+  for (const name of await repository.namesIn(locksFolder)) {
     const end = name.lastIndexOf("-");
     const backup = backupsFolder + name.slice(locksFolder.length, end);
     const lock = locks.get(backup) ?? { untilMs: 0, names: [] };
@@ -55,7 +54,7 @@ async function putLock({ objects }: Repository, backup: string, untilMs: number)
 
 /**
  * Prevents deletion of the backup until `untilMs` (since 1970). A longer lock is kept. Returns true
- * if the store supports object locks, which then protect every object that the backup needs.
+ * if the store protects every object that the backup needs, and END can read those when hidden.
  */
 export async function lockBackup(
   repository: Repository,
@@ -79,7 +78,7 @@ export async function lockBackup(
       const isThere = (await repository.store.get(fileName, { lastBytes: 1 })) !== null;
       if (isThere) await repository.store.lock(fileName, latestMs);
     }
-    return true;
+    return await canReadVersions(repository.store, objects.storedName(name));
   } catch (error) {
     if (error instanceof StoreError && error.fault === "unsupported") return false;
     throw error;

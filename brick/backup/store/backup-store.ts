@@ -62,6 +62,18 @@ export interface StoreVersions {
   readersOf(name: string): Promise<ReadObject[]>;
 }
 
+/** Anybody can hide a locked version, so its lock is of no use unless END may read versions. */
+export async function canReadVersions({ versions }: BackupStore, name: string): Promise<boolean> {
+  if (versions === undefined) return true;
+  for (const read of await versions.readersOf(name)) {
+    const found = await read({ lastBytes: 1 }).catch((error) => {
+      if (!isRefusal(error)) throw error;
+    });
+    if (found) return true;
+  }
+  return false;
+}
+
 /** One of the backup servers over which a store is spread. */
 export interface StoreLink {
   readonly name: string;
@@ -113,6 +125,11 @@ export class StoreError extends Error {
     super(message, options);
     this.fault = fault;
   }
+}
+
+/** Whether the store has answered with an error, so that a retry would not help. */
+export function isRefusal(error: unknown): error is StoreError {
+  return error instanceof StoreError && error.fault !== "unreachable";
 }
 
 /** An authentic object has a format version that this build does not know. */

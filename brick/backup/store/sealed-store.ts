@@ -5,10 +5,11 @@ import {
   type BackupStore,
   DamagedObjectError,
   type FoundObject,
+  isRefusal,
   type ObjectRange,
   type ReadObject,
   type StoredObject,
-  StoreError,
+  type StoreError,
 } from "./backup-store.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { RepositoryAccess } from "./repository-access.ts";
@@ -98,7 +99,7 @@ export class SealedStore implements BackupStore {
     // An intruder's version may be unreadable: too large, archived, or under a key of theirs.
     const tryToRead = (read: ReadObject) =>
       this.#getFresh(read, name, range).catch((error) => {
-        if (!(error instanceof StoreError) || error.fault === "unreachable") throw error;
+        if (!isRefusal(error)) throw error;
         refusals.push(error);
         return null;
       });

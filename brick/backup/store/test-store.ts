@@ -1,7 +1,7 @@
 import { pauseFor } from "../../platform/pause.ts";
 import type { Clock } from "../../platform/platform.ts";
 import { MiB } from "../../sizes.ts";
-import { type BackupStore, StoreError, type StoreFault } from "./backup-store.ts";
+import { type BackupStore, canReadVersions, StoreError, type StoreFault } from "./backup-store.ts";
 
 /** The result of one check of `endisk repository test`. */
 export interface StoreCheck {
@@ -107,15 +107,9 @@ async function tryLock(store: BackupStore, clock: Clock, name: string): Promise<
   );
   if (!isRefused) throw new WrongStoreError("the store deleted a locked object");
   await pauseFor(clock, untilMs + lockMarginMs - clock.wallMs());
-  await requireVersions(store, name).finally(() => store.remove([name]));
-  return "it could not be deleted before its time";
-}
-
-/** Anybody can hide a locked version, so the lock is of no use unless END may read versions. */
-async function requireVersions({ versions }: BackupStore, name: string): Promise<void> {
-  if (versions === undefined) return;
-  const [read] = await versions.readersOf(name);
-  if (await read?.()) return;
+  const isReadable = await canReadVersions(store, name);
+  await store.remove([name]);
+  if (isReadable) return "it could not be deleted before its time";
   throw new StoreError("denied", "the versions of a locked object cannot be listed and read");
 }
 

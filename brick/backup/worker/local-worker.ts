@@ -20,7 +20,7 @@ import {
   unlessDenied,
 } from "../retention.ts";
 import { digestOfSource } from "../source-digest.ts";
-import { type BackupStore, StoreError } from "../store/backup-store.ts";
+import { type BackupStore, isRefusal, StoreError } from "../store/backup-store.ts";
 import { PacedStore } from "../store/paced-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import { keyFor, newIdentity } from "../store/repository-key.ts";
@@ -124,8 +124,10 @@ export class LocalWorker implements BackupWorker {
         return (await writeRepositoryFile(store, access, guide)).scriptHash;
       } catch (error) {
         // Leave a new place empty, or the next attempt would refuse it.
-        const isRefused = error instanceof StoreError && error.fault !== "unreachable";
-        if (isRefused && !(await new Repository(store, { ...access, random }).hasBackups())) {
+        if (
+          isRefusal(error) &&
+          !(await new Repository(store, { ...access, random }).hasBackups())
+        ) {
           await unlessDenied(store.remove([...guide.keys()]));
         }
         throw error;
