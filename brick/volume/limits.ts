@@ -20,6 +20,8 @@ export const heldReadsBytesMax = 64 * MiB;
 export const heldReadsMax = 4096;
 /** The longest copy. It is limited because its ranges stay locked until it completes. */
 export const copyBytesMax = 1 * GiB;
+/** One step of a copy, whose data may all be in memory. */
+export const copyStepBytesMax = 4 * MiB;
 /**
  * The longest initiator port name, as forwarding encodes its length in one byte. An iSCSI name has
  * at most 223 bytes (RFC 7143 §4.2.7).

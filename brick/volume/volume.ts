@@ -187,6 +187,13 @@ export class VolumeTask {
     return this.cancelled || this.#connection?.isClosedByHost() === true;
   }
 
+  /** A task for the command's work at another volume. It is cancelled and abandoned with this. */
+  subtask(nexus: NexusId, noticeNext: number): VolumeTask {
+    const task = new VolumeTask(nexus, noticeNext, this.#connection);
+    this.inFlight = task;
+    return task;
+  }
+
   cancel(): void {
     if (this.cancelled) return;
     this.cancelled = true;

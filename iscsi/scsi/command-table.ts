@@ -1,4 +1,6 @@
 import type { ReservationKind } from "../../brick/logical-unit/conflicts.ts";
+import { copyStepBytesMax } from "../../brick/volume/limits.ts";
+import { stepBytesMax } from "../wire/limits.ts";
 import {
   compareAndWrite,
   compareAndWriteDataBytes,
@@ -64,16 +66,16 @@ import {
 } from "./unit-commands.ts";
 
 const writes = { run: write, dataOutBytes: writeDataBytes };
-const verifies = { run: verify, dataOutBytes: verifyDataBytes, worksInSteps: true } as const;
+const verifies = { run: verify, dataOutBytes: verifyDataBytes, workBytes: stepBytesMax } as const;
 const writesAndVerifies = {
   run: writeAndVerify,
   dataOutBytes: writeAndVerifyDataBytes,
-  worksInSteps: true,
+  workBytes: stepBytesMax,
 } as const;
 const writesSame = {
   run: writeSame,
   dataOutBytes: writeSameDataBytes,
-  worksInSteps: true,
+  workBytes: stepBytesMax,
 } as const;
 const reservesOut = { run: reserveOut, dataOutBytes: reserveOutDataBytes, forReaders: false };
 const synchronizes = { run: validateRange, forReaders: true };
@@ -170,6 +172,7 @@ export const commandRows: readonly CommandRow[] = [
   action("EXTENDED COPY(LID1)", "83000000000000000000ffffffff0000", "write", {
     run: extendedCopy,
     dataOutBytes: extendedCopyDataBytes,
+    workBytes: copyStepBytesMax,
     // Each segment checks its own destination.
     forReaders: true,
   }),
@@ -193,7 +196,7 @@ export const commandRows: readonly CommandRow[] = [
   row("ORWRITE", "8b18ffffffffffffffffffffffff1f00", "write", {
     run: orWrite,
     dataOutBytes: writeDataBytes,
-    worksInSteps: true,
+    workBytes: stepBytesMax,
   }),
   row("WRITE AND VERIFY(16)", "8e12ffffffffffffffffffffffff1f00", "write", writesAndVerifies),
   row("VERIFY(16)", "8f16ffffffffffffffffffffffff1f00", "read", verifies),

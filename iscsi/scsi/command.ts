@@ -57,8 +57,8 @@ export interface CommandRow {
    * because the initiator may announce less.
    */
   readonly dataOutBytes?: (unit: LogicalUnit, cdb: Buffer) => number;
-  /** The command needs up to `stepBytesMax` of memory besides its Data-Out. */
-  readonly worksInSteps?: true;
+  /** The most memory that the command needs besides its Data-Out. */
+  readonly workBytes?: number;
   /** SAM-5 §5.14: INQUIRY, REPORT LUNS and REQUEST SENSE do not report unit attentions. */
   readonly passesUnitAttention?: true;
   /** What the command queries. The session then gets a unit attention when that changes. */

@@ -1,5 +1,5 @@
 import { conflicts } from "../../brick/logical-unit/conflicts.ts";
-import { type VolumeDone, VolumeTask } from "../../brick/volume/volume.ts";
+import type { VolumeDone } from "../../brick/volume/volume.ts";
 import { copiesPerSessionMax, copyListBytesMax } from "../wire/limits.ts";
 import { pastEnd } from "./block-commands.ts";
 import { type BlockRange, blockBytes } from "./cdb.ts";
@@ -137,11 +137,10 @@ function copySegment(
   destination: AttachedUnit,
   segment: CopySegment,
 ): Promise<VolumeDone> {
-  let copyTask = task;
-  if (destination.unit !== unit) {
-    copyTask = new VolumeTask(destination.nexus.id, destination.unit.noticeNext);
-    task.inFlight = copyTask;
-  }
+  const copyTask =
+    destination.unit === unit
+      ? task
+      : task.subtask(destination.nexus.id, destination.unit.noticeNext);
   const { uuid } = source.unit.volume.info;
   const from = { uuid, offsetBytes: segment.sourceLba * blockBytes };
   const lengthBytes = segment.blocks * blockBytes;

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { copyStepBytesMax } from "../../brick/volume/limits.ts";
 import { read10, TestInitiator, testPortalGroup, write10 } from "../testing/initiator.ts";
 import { MemoryVolume, memoryDirectory, wwnOf } from "../testing/memory-volume.ts";
 import {
@@ -96,6 +97,19 @@ test("EXTENDED COPY copies within and between units, and reports its status once
     `00000008 01 0003 00 ${(14 * 512).toString(16).padStart(8, "0")}`.replaceAll(" ", ""),
   );
   expectSense(await status(initiator, 1), "5/24/00");
+});
+
+test("a copy to another unit takes memory of the portal, and ends with its connection", async (t) => {
+  const { initiator, other, portalGroup } = await attachBoth();
+  const copyFrom = t.mock.method(other, "copyFrom", () => new Promise<never>(() => {}));
+  const { freeDataBytes } = portalGroup;
+  const both = [identification(uuids[0]), identification(uuids[1])];
+  await assert.rejects(copy(initiator, list(both, [segment(0, 1, 2, 0, 0)])), /not answered/);
+  assert.ok(freeDataBytes - portalGroup.freeDataBytes > copyStepBytesMax);
+  const task = copyFrom.mock.calls[0]!.arguments[3]!;
+  assert.equal(task.isAbandoned(), false);
+  t.mock.method(initiator.connection, "isClosedByHost", () => true);
+  assert.equal(task.isAbandoned(), true);
 });
 
 test("EXTENDED COPY keeps no status if LIST ID USAGE does not ask for it", async () => {

@@ -10,7 +10,6 @@ import {
   lunDataBytesMin,
   memoryWaitMsMax,
   sessionDataBytesMax,
-  stepBytesMax,
   unsentBytesMax,
 } from "../wire/limits.ts";
 import { decodeLun } from "../wire/lun.ts";
@@ -40,7 +39,6 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
   const expectedLength = fields.expectedLength.get(bhs);
   const expectedBytes = reads || writes ? expectedLength : 0;
   const wantedBytes = attached === undefined ? 0 : (row?.dataOutBytes?.(attached.unit, cdb) ?? 0);
-  const stepBytes = row?.worksInSteps === true ? stepBytesMax : 0;
   const task: ScsiTask = {
     session,
     unit: attached?.unit ?? null,
@@ -61,7 +59,7 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
     cmdSn: fields.cmdSn.get(bhs),
     expectedBytes,
     wantedBytes,
-    costBytes: Math.min(expectedBytes + stepBytes, sessionDataBytesMax),
+    costBytes: Math.min(expectedBytes + (row?.workBytes ?? 0), sessionDataBytesMax),
     receivedMs: session.connection.lastReceivedMs,
     dataOut: [],
     dataOutMemory: null,

@@ -2,6 +2,24 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks a rule that lets a brick hash each byte once, and copy none. */
 export const dataPathMutants: readonly Mutant[] = [
+  ...inFile("iscsi/scsi/copy.test.ts", [
+    {
+      name: "a copy to another unit does not notice that its host has gone",
+      file: "brick/volume/volume.ts",
+      text: "noticeNext, this.#connection)",
+      instead: "noticeNext)",
+      scenario: "a copy to another unit takes memory of the portal, and ends with its connection",
+    },
+  ]),
+  ...inFile("test/sim/snapshots/past-reads.test.ts", [
+    {
+      name: "a scan of an empty snapshot freezes the brick",
+      file: "brick/volume/snapshot/snapshot-reader.ts",
+      text: "this.#lookCount % looksPerTurn === 0",
+      instead: "false",
+      scenario: "a scan of an empty snapshot lets the event loop run",
+    },
+  ]),
   ...inFile("iscsi/session/transfer.test.ts", [
     {
       name: "a READ that announces few bytes gets past the portal's memory budget",

@@ -2,6 +2,7 @@ import { type ClusterState, grainsPerShardRun } from "../../cluster/cluster-stat
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
+import { copyStepBytesMax } from "../limits.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
 import type { CopyCarrier } from "./copy-carrier.ts";
@@ -9,9 +10,6 @@ import { overlaps } from "./copy-carrier.ts";
 import type { PieceSource } from "./piece-source.ts";
 import type { Lookup } from "./shard-link.ts";
 import { splitReference, splitUnmap } from "./split.ts";
-
-/** The most grains that a copy handles in one step. All are looked up before any is written. */
-const stepGrainsMax = 64;
 
 export type SourceRequest = Pick<Lookup, "firstGrain" | "grainCount" | "wanted" | "done">;
 
@@ -132,22 +130,25 @@ export class CopyPieces implements PieceSource {
     this.#lookup.end();
   }
 
-  /** Picks the next source range: at most `stepGrainsMax` grains, all in the same shard. */
+  /** Picks the next source range: at most `copyStepBytesMax`, all in the same shard. */
   #step(): { fromBytes: number; lengthBytes: number } {
     const runBytes = grainsPerShardRun * grainBytes;
-    const stepBytes = stepGrainsMax * grainBytes;
     const restBytes = this.#endBytes - this.#startBytes;
     if (!this.#backwards) {
       const fromBytes = this.#fromBytes + this.#startBytes;
       const toRunEnd = runBytes - (fromBytes % runBytes);
-      const lengthBytes = Math.min(restBytes, toRunEnd, stepBytes - (fromBytes % grainBytes));
+      const lengthBytes = Math.min(
+        restBytes,
+        toRunEnd,
+        copyStepBytesMax - (fromBytes % grainBytes),
+      );
       this.#startBytes += lengthBytes;
       return { fromBytes, lengthBytes };
     }
     const endBytes = this.#fromBytes + this.#endBytes;
     const intoRun = endBytes % runBytes === 0 ? runBytes : endBytes % runBytes;
     const intoGrain = endBytes % grainBytes;
-    const inStep = intoGrain === 0 ? stepBytes : stepBytes - grainBytes + intoGrain;
+    const inStep = intoGrain === 0 ? copyStepBytesMax : copyStepBytesMax - grainBytes + intoGrain;
     const lengthBytes = Math.min(restBytes, intoRun, inStep);
     this.#endBytes -= lengthBytes;
     return { fromBytes: endBytes - lengthBytes, lengthBytes };

@@ -13,7 +13,7 @@ import type { Bookmark } from "../../cluster/records/mirrors.ts";
 import { grainState, type SnapshotSource } from "../../cluster/snapshot-source.ts";
 import type { CipherSource, VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { Extent } from "../../map/table/grain.ts";
-import { pauseFor } from "../../platform/pause.ts";
+import { nextTurn, pauseFor } from "../../platform/pause.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
@@ -27,6 +27,8 @@ import { type GrainRange, type Pace, SnapshotMap } from "./snapshot-map.ts";
 const batchGrains = 32;
 /** The widest range of grains that one map look-up covers. */
 const rangeGrainsMax = 64;
+/** Looks into a stretch that is known to be uniform need no I/O. This many take about 1 ms. */
+const looksPerTurn = 256;
 const againMs = 100;
 const notCompared = { since: 0, end: 0 };
 
@@ -68,6 +70,7 @@ export class SnapshotReader implements SnapshotSource {
   readonly #pace: Pace;
   /** For incremental reads: the older snapshot's generation, and the grain at which it ends. */
   readonly #compared: { readonly since: number; readonly end: number };
+  #lookCount = 0;
 
   /** Returns null if the volume has no such snapshot. */
   static open(deps: SnapshotReaderDeps, choice: SnapshotChoice): SnapshotReader | null {
@@ -105,6 +108,8 @@ export class SnapshotReader implements SnapshotSource {
   }
 
   async look(firstGrain: number, count: number, isFull = false): Promise<Uint8Array> {
+    this.#lookCount += 1;
+    if (this.#lookCount % looksPerTurn === 0) await nextTurn(this.#deps.context.platform.clock);
     const { since, end } = isFull ? notCompared : this.#compared;
     // Compare only the grains that the older snapshot has: the volume may have grown since.
     const comparedCount = Math.min(count, Math.max(0, end - firstGrain));

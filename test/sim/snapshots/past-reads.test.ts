@@ -284,3 +284,20 @@ test("the data and changes of a nearly empty 1 TiB volume are found with few req
   assert.deepEqual(await look(false), [grainState.same, grainState.same]);
   assert.deepEqual(await look(true), [grainState.changed, grainState.empty]);
 });
+
+test("a scan of an empty snapshot lets the event loop run", async () => {
+  const cluster = await create(7, TiB);
+  const choice = { snapshot: await takeSnapshot(cluster, 1), volume: volumeUuid, older: "" };
+  const { volumes, platform } = cluster.node(1);
+  const reader = volumes.openSnapshot(choice)!;
+  let looksInTurn = 0;
+  const scan = async () => {
+    for (let run = 0; run < 5000; run += 1) {
+      if (looksInTurn === 0) platform.clock.soon(() => (looksInTurn = 0));
+      looksInTurn += 1;
+      assert.ok(looksInTurn < 1000);
+      await reader.look(run * grainsPerShardRun, grainsPerShardRun);
+    }
+  };
+  await cluster.world.complete(scan());
+});
