@@ -37,6 +37,7 @@ export const problemTable = {
   secret_missing: ["warning", "A brick was left out of a rotation, and needs the new secret."],
   secret_exposed: ["info", "A brick that was removed as lost has the cluster's secret."],
   builds_differ: ["warning", "Some bricks run another build than the brick that you asked."],
+  build_incompatible: ["warning", "A brick could not restart with the package on its machine."],
   states_differ: ["critical", "Bricks have made different cluster states from the same commands."],
   clocks_differ: ["warning", "The clocks of bricks differ by more than 10 s."],
   quorum_thin: ["warning", "The loss of one more voter would stop the cluster."],

@@ -186,6 +186,14 @@ const leakedIn = (content: Buffer) =>
     tracesOf(secrets[kind]!).some((trace) => content.includes(trace)),
   );
 
+test("doctor finds a wrong key or value in endisk.conf while the brick still runs", async () => {
+  for (const line of ["memroy = 1GiB", "memory = plenty"]) {
+    await b.sh(`sed -i '1i ${line}' /etc/endisk/endisk.conf`);
+    await errorOn(b, /cannot start: .*(memroy|plenty)/);
+    await b.sh("sed -i 1d /etc/endisk/endisk.conf");
+  }
+});
+
 test("a report has all its parts, and none of the secrets that the cluster uses", async () => {
   await a.sh(
     `echo 'site-listen = 10.0.0.1:3340' >>/etc/endisk/endisk.conf; systemctl restart ${unit}`,

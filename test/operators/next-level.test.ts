@@ -105,6 +105,7 @@ test("after a crash, the new build replays a log with both formats", async () =>
 
 test("`endisk upgrade` no longer goes back, and restarts nothing", async () => {
   await assert.rejects(upgrade([c], ownPackage), new RegExp(`brick 3 cannot run .*${tooOld}`));
+  assert.match(await a.sh("endisk status --json"), /build_incompatible/);
   assert.deepEqual(await versions(), [nextVersion, nextVersion, nextVersion]);
 });
 

@@ -2,6 +2,7 @@ import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
 import { isRefilling } from "../../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../../brick/cluster/placement/placement.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { levelRefusal } from "../../../brick/rpc/feature-level.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
 import { bricksText, counted, isAre } from "../../state/counted-text.ts";
 import { divergedBricks } from "../../state/state-hash.ts";
@@ -24,6 +25,7 @@ export function brickProblems(facts: HealthInput): Finding[] {
     ...refusedClones(facts),
     ...own,
     ...differentBuilds(facts),
+    ...incompatibleBuilds(facts),
     ...differentStates(facts),
     ...differentClocks(facts),
   ];
@@ -142,6 +144,20 @@ function differentBuilds({ stats, build }: HealthInput): Finding[] {
       advice: "install the same build on every machine, and run `endisk upgrade`",
     },
   ];
+}
+
+function incompatibleBuilds({ state, stats }: HealthInput): Finding[] {
+  return [...stats].flatMap(([number, { installed }]): Finding | [] => {
+    if (!installed || levelRefusal(state.level, installed.levels) === null) return [];
+    return {
+      code: "build_incompatible",
+      subject: `brick ${number}`,
+      what: `the machine of brick ${number} has build ${installed.build} installed, which does not know the cluster's feature level ${state.level}`,
+      sinceMs: 0,
+      doing: "the brick runs on, but would not come back after a restart or a reboot",
+      advice: "install a package there that knows this level; see docs/guides/upgrade.md",
+    };
+  });
 }
 
 function differentStates({ stats }: HealthInput): Finding[] {

@@ -11,6 +11,8 @@ import { UsageError } from "./options.ts";
  *     site-listen = 10.0.0.1:3340
  */
 
+export const configurationPath = "/etc/endisk/endisk.conf";
+
 /** The keys, and whether each takes one value or a list that is separated by blanks. */
 export const configurationKeys: Readonly<Record<string, "one" | "list">> = {
   memory: "one",

@@ -1,7 +1,11 @@
 import type { Command } from "commander";
 import { exitCode } from "../../exit-codes.ts";
 import { withExamples } from "../command-line/help.ts";
-import { verdictText } from "../doctor/findings.ts";
+import { installedBricks } from "../../linux/installed-bricks-io.ts";
+import { configurationPath } from "../command-line/configuration.ts";
+import { UsageError } from "../command-line/options.ts";
+import { configuredBrickOptions } from "./bricks/brick.ts";
+import { error, type Finding, verdictText } from "../doctor/findings.ts";
 import { print } from "./admin.ts";
 
 export function addDoctor(endisk: Command): void {
@@ -13,6 +17,7 @@ export function addDoctor(endisk: Command): void {
     .action(async (given: string[], options: { host?: true; json?: boolean }) => {
       const { examine, foldersToExamine } = await import("../doctor/examine-io.ts");
       const findings = await examine(foldersToExamine(given), options.host);
+      findings.push(...installedBricks().flatMap(examineOptions));
       print(options, { findings }, () => verdictText(findings));
       const isIll = findings.some(({ severity }) => severity === "error");
       if (isIll) process.exitCode = exitCode.unhealthy;
@@ -22,4 +27,18 @@ export function addDoctor(endisk: Command): void {
     ["endisk doctor", "checks this machine, its bricks and its attached volumes"],
     ["endisk doctor /srv/disk1", "checks a folder, also before it holds a brick"],
   );
+}
+
+/** A running brick has read its options long ago, so a mistake would show only at its restart. */
+function examineOptions(data: string): Finding[] {
+  try {
+    configuredBrickOptions({ data, config: configurationPath });
+    return [];
+  } catch (cause) {
+    const isUnreadable = (cause as NodeJS.ErrnoException).path === configurationPath;
+    // Other checks report what is wrong with the brick's folder.
+    if (!(cause instanceof UsageError) && !isUnreadable) return [];
+    const text = `the brick in ${data} cannot start: ${(cause as Error).message}`;
+    return [error("options", text, `editor ${configurationPath}`)];
+  }
 }

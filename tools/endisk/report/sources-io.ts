@@ -6,6 +6,7 @@ import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { sendWithSecret } from "../../../control/api/client/http-client-io.ts";
 import { outputOf, runProgram } from "../../linux/run-program-io.ts";
 import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
+import { configurationPath } from "../command-line/configuration.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { examine, foldersToExamine } from "../doctor/examine-io.ts";
 import { verdictText } from "../doctor/findings.ts";
@@ -37,7 +38,7 @@ export async function collectMachine(collect: Collect, { data }: ClusterOptions)
   await collect("versions.json", async () => ({ endisk: buildVersion, ...process.versions }));
   await collect("doctor.txt", async () => verdictText(await examine(folders)));
   await collect("machine/inventory.json", inventory);
-  await collect("machine/endisk.conf", () => readFile("/etc/endisk/endisk.conf", "utf8"));
+  await collect("machine/endisk.conf", () => readFile(configurationPath, "utf8"));
   for (const [name, [program, ...args]] of Object.entries(commands)) {
     await collect(name, () => outputOf(runProgram, program!, args));
   }

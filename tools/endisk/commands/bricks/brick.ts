@@ -199,7 +199,7 @@ function bootstrapOf(given: BrickCommandOptions): BrickOptions["bootstrap"] {
 }
 
 /** Options on the command line override those in the file of --config. */
-function configuredBrickOptions(given: BrickCommandOptions): BrickOptions {
+export function configuredBrickOptions(given: BrickCommandOptions): BrickOptions {
   const { config: path, data } = given;
   if (path === undefined || data === undefined) return brickOptions(given);
   const configured = configuredOptions({ path, text: readFileSync(path, "utf8") }, data);

@@ -13,6 +13,7 @@ import { installedBricks } from "../../../linux/installed-bricks-io.ts";
 import { textAt } from "../../../linux/optional-files-io.ts";
 import { askLine } from "../../client/ask-line-io.ts";
 import type { JoinOptions } from "../../command-line/brick-options.ts";
+import { configurationPath } from "../../command-line/configuration.ts";
 import { failureOf } from "../../command-line/failure.ts";
 import { brickCapacityMin, UsageError } from "../../command-line/options.ts";
 import { sayLine, sayNote } from "../../command-line/output-io.ts";
@@ -79,7 +80,6 @@ interface Invitation {
   readonly token: JoinToken;
 }
 
-const configurationPath = "/etc/endisk/endisk.conf";
 const witnessFolder = "/var/lib/endisk/witness";
 /** The token that the first machine prints admits this many more, for this long. */
 const firstToken = { uses: 16, minutes: 60 };
@@ -357,7 +357,8 @@ async function sayResult(folders: readonly string[]): Promise<void> {
   const data = folders[0]!;
   const { api, witness } = readIdentity(data)!;
   const { host, port } = parseAddress(api);
-  const { items } = await ask({ data }, "GET /v1/bricks");
+  const listed = await ask({ data }, "GET /v1/bricks");
+  const items = listed.items.filter(({ status }) => status !== "removed");
   const machines = new Set(items.map(({ machine }) => machine)).size;
   const here = witness
     ? "The witness runs"
