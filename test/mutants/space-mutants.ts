@@ -116,6 +116,13 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "if two bricks filled up while the third was down, data move there to make space",
     },
     {
+      name: "space: any pinned copy keeps data from moving to the last brick with space",
+      file: "brick/cluster/placement/fair-share.ts",
+      text: "sharing.length < copies",
+      instead: "volumes.some(({ pin }) => pin !== undefined)",
+      scenario: "a pinned copy does not keep data from moving to the last brick with space",
+    },
+    {
       name: "space: a brick that is down counts as full",
       file: "brick/cluster/placement/full-bricks.ts",
       text: "return !brick.full || (isReachable(brick) &&",

@@ -32,14 +32,18 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
   if (state.rebalance === "off" || !all.some(({ full }) => full)) return [];
   if (all.some(({ moving, pressure }) => moving || pressure?.outOfSpace)) return [];
   const volumes = Object.values(state.volumes);
-  if (widenedVolumes(state).length > 0 || volumes.some(({ pin }) => pin !== undefined)) return [];
+  if (widenedVolumes(state).length > 0) return [];
   const copies = volumes.reduce((most, volume) => Math.max(most, volume.copies), 0);
   const lasting = all.filter(isLasting);
   const withSpace = lasting.filter(({ full }) => !full);
   if (withSpace.length >= copies) return [];
   const of = domainsFor(state, copies);
+  const pins = new Set(volumes.map(({ pin }) => pin));
   return withSpace.filter((brick) => {
+    // A brick with a pinned copy may give nothing away, and keeps that volume off its neighbours.
+    const sharing = lasting.filter((other) => other === brick || !pins.has(other.number));
     const domain = lasting.filter(({ number }) => of(number) === of(brick.number));
-    return isBelowShare(state, brick) && !isLargeDomain(domain, lasting, copies);
+    if (sharing.length < copies || domain.some((other) => !sharing.includes(other))) return false;
+    return isBelowShare(state, brick) && !isLargeDomain(domain, sharing, copies);
   });
 }

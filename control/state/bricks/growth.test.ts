@@ -106,7 +106,6 @@ test("writes do not wait for a rebalancing that could never end", () => {
   const large = { capacityBytes: 3 * capacityBytes, usedBytes, full: false, health: noHealth };
   const obstacles: Command[] = [
     { type: "setRebalance", mode: "off" },
-    { type: "pinVolume", name: "red", brick: 3 },
     { type: "brickSpace", number: 3, ...large },
   ];
   for (const obstacle of obstacles) {
@@ -115,6 +114,18 @@ test("writes do not wait for a rebalancing that could never end", () => {
     assert.deepEqual(bricksToRebalance(cluster.state), [], obstacle.type);
     assert.equal(isSpaceExhausted(cluster.state, 2), true, obstacle.type);
   }
+});
+
+test("pinned copies prevent rebalancing only if too few bricks are without one", () => {
+  const cluster = unevenCluster();
+  for (const pin of [3, 1]) {
+    cluster.ok({ type: "pinVolume", name: "red", brick: pin });
+    assert.deepEqual(bricksToRebalance(cluster.state), [brick(cluster, 3)]);
+  }
+  const volume = { name: "blue", uuid: uuid(101), sizeBytes: 2 ** 30, copies: 2 };
+  cluster.ok({ type: "createVolume", ...volume, degradedWrites: true });
+  cluster.ok({ type: "pinVolume", name: "blue", brick: 2 });
+  assert.equal(isSpaceExhausted(cluster.state, 2), true);
 });
 
 test("writes wait while data move to a new brick, also with a pinned volume", () => {

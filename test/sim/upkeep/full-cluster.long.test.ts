@@ -193,8 +193,10 @@ test("if only a brick that is down has free space, writes wait for it instead of
   await host.verify();
 });
 
-test("if two bricks filled up while the third was down, data move there to make space", async () => {
+/** Fills bricks 1 and 2 while brick 3 is down, and then the whole cluster. */
+async function fillUnevenly(pin: number | null): Promise<SimCluster> {
   const { cluster, host } = await startSmall();
+  if (pin !== null) await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
   await host.append(host.blocksFor(0.3));
   cluster.crash(3);
   const count = host.blocksFor(0.48);
@@ -202,8 +204,19 @@ test("if two bricks filled up while the third was down, data move there to make 
   await cluster.until(() => host.outcomes.has("unavailable"));
   await cluster.boot(3);
   assert.equal(await host.complete(filled), count);
-  assert.ok(cluster.copiedBytes > 0);
+  // Once nothing can move any more, writes must be refused, and not wait for ever.
+  host.filledCount += count;
+  await host.overfill();
   await host.verify();
+  return cluster;
+}
+
+test("if two bricks filled up while the third was down, data move there to make space", async () => {
+  assert.ok((await fillUnevenly(null)).copiedBytes > 0);
+});
+
+test("a pinned copy does not keep data from moving to the last brick with space", async () => {
+  for (const pin of [1, 3]) await fillUnevenly(pin);
 });
 
 test("deleted volumes and journals are kept if a power cut only hid reclaimable garbage", async () => {

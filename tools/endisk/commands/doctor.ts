@@ -1,12 +1,12 @@
 import type { Command } from "commander";
 import { exitCode } from "../../exit-codes.ts";
-import { withExamples } from "../command-line/help.ts";
 import { installedBricks } from "../../linux/installed-bricks-io.ts";
 import { configurationPath } from "../command-line/configuration.ts";
+import { withExamples } from "../command-line/help.ts";
 import { UsageError } from "../command-line/options.ts";
-import { configuredBrickOptions } from "./bricks/brick.ts";
 import { error, type Finding, verdictText } from "../doctor/findings.ts";
 import { print } from "./admin.ts";
+import { configuredBrickOptions } from "./bricks/brick.ts";
 
 export function addDoctor(endisk: Command): void {
   const doctor = endisk
