@@ -135,6 +135,8 @@ test("backup replicas spread to six joining bricks under load; reboots move noth
   const { world } = cluster;
   const state = () => cluster.state;
   await cluster.create();
+  // The gateways stay on bricks 1 and 2. Maps follow a gateway that moves, even for its reboot.
+  await cluster.api("POST /v1/settings", { balanceVolumes: false });
   let working = true;
   const scene = workUntil(cluster, 0, () => !working);
   const names = [volumeName];
