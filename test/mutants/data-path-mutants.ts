@@ -2,6 +2,15 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant breaks a rule that lets a brick hash each byte once, and copy none. */
 export const dataPathMutants: readonly Mutant[] = [
+  ...inFile("brick/volume/forward/forward.test.ts", [
+    {
+      name: "a forwarded VERIFY keeps all that it has read in memory",
+      file: "brick/volume/forward/forward-client.ts",
+      text: "if (target.task !== undefined) target.task.inFlight = null;",
+      instead: "",
+      scenario: "a long read is executed once and returned in several messages",
+    },
+  ]),
   ...inFile("iscsi/scsi/copy.test.ts", [
     {
       name: "a copy to another unit does not notice that its host has gone",

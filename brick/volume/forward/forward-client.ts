@@ -213,6 +213,8 @@ export class ForwardClient {
       else if (taken.attempt !== (attempt ??= taken.attempt)) end ??= "torn";
       else buffers[part] = taken.data;
     });
+    // The parts hold their replies, and a VERIFY makes any number of reads with one task.
+    if (target.task !== undefined) target.task.inFlight = null;
     const over = [encodeForward(request), encodePart(noPart)];
     this.#calls.tell(target.at.brick, volumeReadPartMessage, over);
     return end ?? { ok: true, buffers };

@@ -253,9 +253,11 @@ test("a long write is forwarded in pieces that cover all its data", async () => 
 });
 
 async function readLong(pair: Pair, offsetBytes: number, lengthBytes: number): Promise<Buffer> {
+  const task = new VolumeTask();
   const read = await pair.world.complete(
-    pair.client.run(to, { type: "read", offsetBytes, lengthBytes }),
+    pair.client.run({ ...to, task }, { type: "read", offsetBytes, lengthBytes }),
   );
+  assert.equal(task.inFlight, null, "the task keeps no part of a finished read");
   assert.ok(read !== "elsewhere" && read.ok && "buffers" in read);
   return Buffer.concat(read.buffers);
 }
