@@ -177,7 +177,8 @@ function volumeSpace(
   mapped: ReadonlyMap<number, number>,
 ): Finding[] {
   return Object.values(state.volumes).flatMap(({ name, branch, sizeBytes }) => {
-    const percent = Math.floor(((mapped.get(branch) ?? 0) / sizeBytes) * 100);
+    // The count is an estimate, which can exceed the size for a while.
+    const percent = Math.min(100, Math.floor(((mapped.get(branch) ?? 0) / sizeBytes) * 100));
     if (percent < volumePercentMax || !isMappedKnown(state, stats, branch)) return [];
     return [
       {

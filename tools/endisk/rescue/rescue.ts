@@ -67,6 +67,9 @@ export async function rescue(
   const session = await RescueSession.open(data, keys);
   if (wish === null) await list(session, json);
   else {
+    for (const { folder, refusal } of session.folders) {
+      if (refusal !== "") sayNote(`the data in ${folder} cannot be read: ${refusal}`);
+    }
     const volume = await session.openVolume(session.find(wish.volume), wish);
     if ("to" in wish.target) await copy(session, volume, wish.target.to, json);
     else await serve(session, volume, wish.target.portal);
