@@ -72,8 +72,10 @@ async function open(given: string, options: OpenOptions): Promise<void> {
   });
   const used = `${sizeText(server.usedBytes)} of ${sizeText(sizeBytes)} in use`;
   const accessToken = handOverAccessToken(folder, server.accessToken, process.stdout.isTTY);
+  // A signal may follow the next line at once.
+  const signals = ["SIGINT", "SIGTERM"].map((signal) => once(process, signal));
   sayLine(`backup server ${name} is open at ${addressText(listen)}, ${used}. ${accessToken}`);
-  await Promise.race(["SIGINT", "SIGTERM"].map((signal) => once(process, signal)));
+  await Promise.race(signals);
   const deadline = new StopDeadline((line) => sayLine(line, process.stderr));
   await deadline.drain("the requests of its cluster", server.close());
   pidFile.endWithProcess();
