@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
+import { releaseVersion } from "../../brick/build-version.ts";
 import { decodeKeyFile, keyFileName } from "../../brick/crypt/key-file.ts";
 import type { Finding } from "../../tools/endisk/doctor/findings.ts";
 import { Lab, type Machine } from "./machines-io.ts";
@@ -202,7 +203,7 @@ test("a report has all its parts, and none of the secrets that the cluster uses"
   secrets = await plantSecrets();
   assert.deepEqual(leakedIn(await report("whole")), []);
   const expected = {
-    "versions.json": '"endisk": "0.',
+    "versions.json": `"endisk": "${releaseVersion}`,
     "doctor.txt": "brick 1 in /srv/disk1 runs",
     "logs/endisk.log": "brick 1 (boot 1)",
     "cluster/status.json": '"encrypted": true',

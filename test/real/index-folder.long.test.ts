@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { diskProbePath } from "../../brick/metrics/disk-probe.ts";
 import { runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { qemuIo } from "../harness/run-tool-io.ts";
@@ -55,7 +56,7 @@ test("indexes move to flash, survive kill -9, and no wrong one is ever used", as
   await assertRefused(/cannot copy the index there/, "--index", at("unmounted", "deep"));
   renameSync(indexOf(1), at("right"));
   await assertRefused(/index .* is missing or empty/);
-  assert.deepEqual(readdirSync(at("flash", "brick-1")), []);
+  assert.deepEqual(readdirSync(at("flash", "brick-1")), [diskProbePath]);
   renameSync(at("older"), indexOf(1));
   await assertRefused(/of different starts/);
   const rescue = ["rescue", "disk0", "--data", cluster.brickFolder(1), "--to"];

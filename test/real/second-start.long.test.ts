@@ -53,7 +53,7 @@ test("only a new cluster gets the default volume, and a deleted volume is not re
   await cluster.start({ volumes: ["disk0:1GiB", "disk1:1GiB"] });
   assert.deepEqual(await names(), ["disk1"]);
   assert.ok(cluster.lines.some((line) => /disk0 is not created: .*volume undelete/.test(line)));
-  await cluster.endisk("volume", "delete", "disk0", "--now");
+  await cluster.endisk("volume", "destroy", "disk0");
   await cluster.stop();
 
   await cluster.start();
