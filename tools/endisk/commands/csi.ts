@@ -175,9 +175,9 @@ async function runDriver(
   const { serve } = await import("../../csi/server-io.ts");
   const { identityOffer } = await import("../../csi/identity.ts");
   const server = await serve(socketPath, [identityOffer(driverName), ...offers], log);
+  const signals = ["SIGINT", "SIGTERM"].map((signal) => once(process, signal));
   log(`driver ${driverName} listens at ${socketPath}`);
   saveCompiledCode();
-  const signals = ["SIGINT", "SIGTERM"].map((signal) => once(process, signal));
   await Promise.race(beside ? [...signals, beside()] : signals);
   await server.close();
   // A call that was cut off may still be waiting.
