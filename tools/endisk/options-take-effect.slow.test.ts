@@ -252,7 +252,9 @@ const { failureOf } = await import("./command-line/failure.ts");
 const { commandsUnder, fullName } = await import("./command-line/help.ts");
 const { optionRules } = await import("./command-line/option-rules.ts");
 const { RescueSession } = await import("./rescue/rescue-session-io.ts");
-Object.assign(RescueSession, { open: returning({ find: String, openVolume: returning(null) }) });
+Object.assign(RescueSession, {
+  open: returning({ folders: [], find: String, openVolume: returning(null) }),
+});
 Object.assign(timers, { setTimeout: stopped });
 syncBuiltinESMExports();
 mock.timers.enable({ apis: ["Date"], now: Date.now() });
