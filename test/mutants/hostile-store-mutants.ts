@@ -7,7 +7,8 @@ export const hostileStoreMutants: readonly Mutant[] = [
     file: "brick/backup/store/s3-store.ts",
     text: "versions.length > 0 ? versions : ",
     instead: "",
-    caughtBy: ["test/real/object-stores.test.ts"],
+    caughtBy: ["brick/backup/store/s3-store.test.ts"],
+    scenario: "a lock fails if a hidden version's could be lifted, or if there are too many",
   },
   ...inFile("brick/backup/store/sealed-store.test.ts", [
     {

@@ -61,11 +61,12 @@ describe("an S3-compatible store", () => {
     }
   });
 
-  test("a lock fails if it could be lifted, or if the object has too many versions", async (t) => {
+  test("a lock fails if a hidden version's could be lifted, or if there are too many", async (t) => {
     let versionCount = 1;
     const server = createServer(({ url = "" }, response) => {
       const version = "<Version><Key>end/a</Key><VersionId>1</VersionId></Version>";
-      const rule = "<Mode>GOVERNANCE</Mode><RetainUntilDate>2100-01-01</RetainUntilDate>";
+      const mode = url.includes("versionId=1") ? "GOVERNANCE" : "COMPLIANCE";
+      const rule = `<Mode>${mode}</Mode><RetainUntilDate>2100-01-01</RetainUntilDate>`;
       if (url.includes("versioning")) response.end("<Status>Enabled</Status>");
       else if (url.includes("versions")) response.end(version.repeat(versionCount));
       else response.end(`<Retention>${rule}</Retention>`);
