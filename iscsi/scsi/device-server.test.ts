@@ -78,8 +78,9 @@ test("any CDB with any data gets a well-formed answer", async () => {
         const name = `${row?.name}: ${cdb.toString("hex")}`;
         assert(statuses.has(result.status), name);
         const bytes = result.data.reduce((sum, buffer) => sum + buffer.length, 0);
-        assert(bytes <= result.dataBytes, name);
-        assert(bytes >= Math.min(result.dataBytes, expectedBytes), name);
+        const readBytesMax = Math.max(1, Math.ceil(expectedBytes / 512)) * 512;
+        const isRead = row?.name.startsWith("READ(");
+        assert.equal(bytes, Math.min(result.dataBytes, isRead ? readBytesMax : Infinity), name);
         assert(bytes <= Math.max(sizeBytes, stepBytesMax), name);
         assert.equal(result.status === scsiStatus.checkCondition, result.sense !== null, name);
         if (result.sense === null) continue;
