@@ -3,7 +3,7 @@ import { blockHash } from "./digest.ts";
 import { decodePlace, type Entry } from "./page.ts";
 import { DeadPlaces, encodeList, listName, listOfPacks } from "./removal-list.ts";
 import { DamagedBackupError, type Repository } from "./repository.ts";
-import { StoreError } from "./store/backup-store.ts";
+import { isRefusal } from "./store/backup-store.ts";
 import { storeNowMs } from "./store-time.ts";
 import { UsedPlaces, walkBackup } from "./used-places.ts";
 
@@ -69,7 +69,7 @@ export async function verifyBackups(
   if (bad.size === 0) return result();
   // The result also counts if the store is full or read-only, and takes no removal list.
   await listDamaged(repository, bad, random).catch((error: unknown) => {
-    if (!(error instanceof StoreError) || error.fault === "unreachable") throw error;
+    if (!isRefusal(error)) throw error;
   });
   for (const { name } of backups.filter(({ name }) => !damaged.has(name) && !deleted.has(name))) {
     const own = new UsedPlaces();

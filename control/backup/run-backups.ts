@@ -1,5 +1,5 @@
 import { oversizeText } from "../../brick/backup/digest.ts";
-import { StoreError } from "../../brick/backup/store/backup-store.ts";
+import { isRefusal, StoreError } from "../../brick/backup/store/backup-store.ts";
 import type {
   BackupReport,
   BackupRunDone,
@@ -332,7 +332,7 @@ export class BackupRunner {
 
   #noteFailure(run: BackupRunRecord, error: unknown, failures: number): void {
     // A transient error is reported only from the second failure on.
-    const isLasting = error instanceof StoreError && error.fault !== "unreachable";
+    const isLasting = isRefusal(error);
     if (failures === 1 && !isLasting) return;
     const { state, self } = this.#deps;
     const address = repositoryById(state(), run.repository)?.address ?? "";

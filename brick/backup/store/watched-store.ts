@@ -2,9 +2,9 @@ import type { Clock, TimerHandle } from "../../platform/platform.ts";
 import {
   type BackupStore,
   type FoundObject,
+  isRefusal,
   type ObjectRange,
   type StoredObject,
-  StoreError,
   type StoreVersions,
 } from "./backup-store.ts";
 
@@ -111,7 +111,7 @@ export class WatchedStore implements BackupStore {
     this.#store.get("repository.json", { lastBytes: 1 }).then(
       () => this.#noteAnswer(),
       (error: unknown) => {
-        if (error instanceof StoreError && error.fault !== "unreachable") this.#noteAnswer();
+        if (isRefusal(error)) this.#noteAnswer();
       },
     );
   }
