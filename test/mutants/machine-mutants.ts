@@ -245,14 +245,14 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "rebalancing: it ends while a brick is down",
-      file: "control/state/bricks/growth.ts",
+      file: "brick/cluster/placement/fair-share.ts",
       text: " && awayBricks(state).length === 0",
       instead: "",
       scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",
     },
     {
       name: "rebalancing: it forgets the chunks of a brick that was down",
-      file: "brick/upkeep/repair/balance-plan.ts",
+      file: "brick/cluster/placement/fair-share.ts",
       text: "isLasting(brick) && !isReachable(brick)",
       instead: "!brick",
       scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",

@@ -123,6 +123,20 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a pinned copy does not keep data from moving to the last brick with space",
     },
     {
+      name: "space: hosts wait for a rebalancing that has nothing left to move",
+      file: "brick/cluster/placement/full-bricks.ts",
+      text: "if (isAllMoved(state)) return",
+      instead: "if (false) return",
+      scenario: "writes are refused once nothing more can move, and go on when the pin ends",
+    },
+    {
+      name: "space: rebalancing does not notice that a pin has ended",
+      file: "brick/upkeep/repair/balance.ts",
+      text: "pinsOfShard(deps.state(), shard)",
+      instead: "shard",
+      scenario: "writes are refused once nothing more can move, and go on when the pin ends",
+    },
+    {
       name: "space: a brick that is down counts as full",
       file: "brick/cluster/placement/full-bricks.ts",
       text: "return !brick.full || (isReachable(brick) &&",

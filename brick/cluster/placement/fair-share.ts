@@ -1,11 +1,15 @@
+import { blake3 } from "../../blake3.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import {
   type BrickRecord,
+  brickOf,
   type ClusterState,
+  isReachable,
   usedShareOf,
   widenedVolumes,
 } from "../cluster-state.ts";
 import { domainsFor } from "./failure-domain.ts";
-import { isLargeDomain, isLasting } from "./placement.ts";
+import { isLargeDomain, isLasting, isOpenForUpkeep } from "./placement.ts";
 
 /** Rebalancing stops once a brick's used fraction is within this of the others' average. */
 const balancedShare = 1 / 20;
@@ -46,4 +50,40 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
     if (sharing.length < copies || domain.some((other) => !sharing.includes(other))) return false;
     return isBelowShare(state, brick) && !isLargeDomain(domain, sharing, copies);
   });
+}
+
+/** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */
+export function rebalancingBricks(state: ClusterState): string {
+  return Object.values(state.bricks)
+    .filter(({ number }) => isRebalancing(state, number))
+    .map(({ number }) => number)
+    .join(",");
+}
+
+/** The bricks that are expected back. A pass leaves their chunks where they are. */
+function awayBricks(state: ClusterState): BrickNumber[] {
+  return Object.values(state.bricks)
+    .filter((brick) => isLasting(brick) && !isReachable(brick))
+    .map(({ number }) => number);
+}
+
+/** A fingerprint of what a pass of rebalancing depends on. Null if no brick is being filled. */
+export function balanceGoal(state: ClusterState): string | null {
+  const targets = rebalancingBricks(state);
+  if (targets === "") return null;
+  return blake3(Buffer.from(`${targets} without ${awayBricks(state)}`)).toString("hex", 0, 8);
+}
+
+export function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
+  const brick = brickOf(state, number);
+  return brick?.rebalancing === true && isOpenForUpkeep(brick);
+}
+
+/** Whether every shard has had a pass of rebalancing that left no chunk to move. */
+export function isAllMoved(state: ClusterState): boolean {
+  const goal = balanceGoal(state);
+  const shardCount = Object.values(state.bricks)
+    .filter((brick) => isReachable(brick) && brick.health.balanced?.goal === goal)
+    .reduce((sum, { health }) => sum + health.balanced!.shardCount, 0);
+  return goal !== null && shardCount >= state.shards.length && awayBricks(state).length === 0;
 }

@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
 import { isSpaceComing } from "../space-freed.ts";
-import { strandedBricks } from "./fair-share.ts";
+import { isAllMoved, strandedBricks } from "./fair-share.ts";
 import { isLasting } from "./placement.ts";
 
 /**
@@ -56,15 +56,20 @@ export function spaceInView(
 
 /** Whether new data with this many copies does not fit, and waiting would not help. */
 export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
-  const isBalancing =
-    state.rebalance !== "off" &&
-    Object.values(state.bricks).some((brick) => brick.rebalancing && isReachable(brick));
   // Space may still come: the leader destroys deleted volumes to free it.
   const isDestroying =
     Object.keys(state.deleted).length > 0 ||
     isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);
-  const isFull = areBricksFull(state, copies) && strandedBricks(state).length === 0;
-  return !isBalancing && !isDestroying && isFull;
+  return !isDestroying && areBricksFull(state, copies) && !mayRebalanceFreeSpace(state);
+}
+
+/** Pins can keep a stranded brick below its share for good. Hosts must not wait for that one. */
+function mayRebalanceFreeSpace(state: ClusterState): boolean {
+  const stranded = strandedBricks(state);
+  if (isAllMoved(state)) return stranded.some(({ rebalancing }) => !rebalancing);
+  const isRunning = (brick: BrickRecord) => brick.rebalancing && isReachable(brick);
+  const isBalancing = state.rebalance !== "off" && Object.values(state.bricks).some(isRunning);
+  return isBalancing || stranded.length > 0;
 }
 
 /**

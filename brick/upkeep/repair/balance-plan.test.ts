@@ -3,11 +3,12 @@ import { test } from "node:test";
 import { noOwner } from "../../chunk/owner.ts";
 import type { BrickRecord, ClusterState } from "../../cluster/cluster-state.ts";
 import { domainCount } from "../../cluster/placement/failure-domain.ts";
+import { rebalancingBricks } from "../../cluster/placement/fair-share.ts";
 import { lastingPlacement } from "../../cluster/placement/placement.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { Prng } from "../../platform/prng.ts";
 import { type BrickNumber, GiB } from "../../sizes.ts";
-import { planMove, rebalancingBricks } from "./balance-plan.ts";
+import { planMove } from "./balance-plan.ts";
 
 /** Builds a cluster state with bricks numbered from 1. By default they are up and half full. */
 function stateOf(...bricks: Partial<BrickRecord>[]): ClusterState {

@@ -1,45 +1,18 @@
-import { blake3 } from "../../blake3.ts";
 import {
   brickOf,
   type ClusterState,
   isReachable,
   usedShareOf,
 } from "../../cluster/cluster-state.ts";
-import { domainCount, domainsOf, isLasting } from "../../cluster/placement/failure-domain.ts";
-import { isOpenForUpkeep, lastingPlacement } from "../../cluster/placement/placement.ts";
+import { domainCount, domainsOf } from "../../cluster/placement/failure-domain.ts";
+import { isRebalancing } from "../../cluster/placement/fair-share.ts";
+import { lastingPlacement } from "../../cluster/placement/placement.ts";
 import { compare, type Redundancy } from "../../cluster/placement/redundancy.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { copyBytesOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Relocation } from "./chunk-mover.ts";
 import { planFragmentMoves } from "./fragment-plan.ts";
-
-/** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */
-export function rebalancingBricks(state: ClusterState): string {
-  return Object.values(state.bricks)
-    .filter(({ number }) => isRebalancing(state, number))
-    .map(({ number }) => number)
-    .join(",");
-}
-
-/** The bricks that are expected back. A pass leaves their chunks where they are. */
-export function awayBricks(state: ClusterState): BrickNumber[] {
-  return Object.values(state.bricks)
-    .filter((brick) => isLasting(brick) && !isReachable(brick))
-    .map(({ number }) => number);
-}
-
-/** A fingerprint of what a pass of rebalancing depends on. Null if no brick is being filled. */
-export function balanceGoal(state: ClusterState): string | null {
-  const targets = rebalancingBricks(state);
-  if (targets === "") return null;
-  return blake3(Buffer.from(`${targets} without ${awayBricks(state)}`)).toString("hex", 0, 8);
-}
-
-function isRebalancing(state: ClusterState, number: BrickNumber): boolean {
-  const brick = brickOf(state, number);
-  return brick?.rebalancing === true && isOpenForUpkeep(brick);
-}
 
 /** Plans the moves of a chunk's copies or fragments. They wait while any of its holders is away. */
 export function planMoves(state: ClusterState, wanted: Redundancy, extent: Extent): Relocation[] {

@@ -1,5 +1,7 @@
 import type { BrickHealth } from "../../cluster/brick-reports.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { balanceGoal, strandedBricks } from "../../cluster/placement/fair-share.ts";
+import { pinsOfShard } from "../../cluster/placement/pins.ts";
 import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -7,7 +9,7 @@ import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
-import { balanceGoal, planMoves } from "./balance-plan.ts";
+import { planMoves } from "./balance-plan.ts";
 import type { ChunkMover, Move } from "./chunk-mover.ts";
 import { extentsByChunk } from "./repair-plan.ts";
 
@@ -38,21 +40,31 @@ interface BalanceDeps {
 export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced"> {
   const walkOf = deps.walk.add("rebalance", {
     newWalk: () => new ShardWalk(),
-    goalOf: () => balanceGoal(deps.state()),
+    goalOf: ({ shard }) => {
+      const goal = balanceGoal(deps.state());
+      // Pins decide where chunks belong, so a change of them calls for a new pass.
+      return goal && `${goal} ${pinsOfShard(deps.state(), shard)}`;
+    },
     mayRun: (_replica, walk) => walk.isDue(deps.platform.clock.nowMs()) && mayMove(deps),
-    visit: (page) =>
-      deps.mover.move(page, movesIn(deps, page.entries), {
+    visit: (page) => {
+      const repeat = () => page.walk.repeatBy(deps.platform.clock.nowMs() + retryMs);
+      const moves = movesIn(deps, page.entries);
+      // Hosts are refused once the last pass is over, so the space that it frees must show before.
+      if (moves.length > 0 && strandedBricks(deps.state()).length > 0) repeat();
+      return deps.mover.move(page, moves, {
         urgency: "balance",
         moved: (_move, { bytes, done }) => {
           deps.moved(bytes);
-          if (!done) page.walk.repeatBy(deps.platform.clock.nowMs() + retryMs);
+          if (!done) repeat();
         },
-      }),
+      });
+    },
   });
   return () => {
     const walks = deps.map.led().map((replica) => walkOf(replica));
     const isOver = walks.length > 0 && walks.every((walk) => walk?.isOver);
-    return isOver ? { balanced: { goal: walks[0]!.goal, shardCount: walks.length } } : {};
+    const goal = isOver ? balanceGoal(deps.state()) : null;
+    return goal === null ? {} : { balanced: { goal, shardCount: walks.length } };
   };
 }
 

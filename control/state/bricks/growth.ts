@@ -5,12 +5,15 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { isInWritePath } from "../../../brick/cluster/placement/bypass.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
-import { isBelowShare, strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
+import {
+  isAllMoved,
+  isBelowShare,
+  strandedBricks,
+} from "../../../brick/cluster/placement/fair-share.ts";
 import { takesNew } from "../../../brick/cluster/placement/placement.ts";
 import { stays } from "../../../brick/cluster/placement/redundancy.ts";
 import { mayGrowOn } from "../../../brick/cluster/placement/slack.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
-import { awayBricks, balanceGoal } from "../../../brick/upkeep/repair/balance-plan.ts";
 
 /**
  * Decides which bricks are rebalanced. A brick is `rebalancing` if it starts emptier than the
@@ -77,12 +80,4 @@ export function rebalancedBricks(state: ClusterState): BrickRecord[] {
   return Object.values(state.bricks).filter(
     (brick) => brick.rebalancing && (isClosed(brick) || (isInWritePath(brick) && isOver(brick))),
   );
-}
-
-function isAllMoved(state: ClusterState): boolean {
-  const goal = balanceGoal(state);
-  const shardCount = Object.values(state.bricks)
-    .filter((brick) => isReachable(brick) && brick.health.balanced?.goal === goal)
-    .reduce((sum, { health }) => sum + health.balanced!.shardCount, 0);
-  return goal !== null && shardCount >= state.shards.length && awayBricks(state).length === 0;
 }

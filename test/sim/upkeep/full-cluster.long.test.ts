@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
 import { isSpaceExhausted } from "../../../brick/cluster/placement/full-bricks.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
@@ -217,6 +218,29 @@ test("if two bricks filled up while the third was down, data move there to make 
 
 test("a pinned copy does not keep data from moving to the last brick with space", async () => {
   for (const pin of [1, 3]) await fillUnevenly(pin);
+});
+
+test("writes are refused once nothing more can move, and go on when the pin ends", async () => {
+  const { cluster, host } = await startSmall({ copies: 1 });
+  const pin = (brick: number | null) =>
+    cluster.submit({ type: "pinVolume", name: volumeName, brick });
+  await cluster.volume("other", { copies: 2 });
+  // The only copy belongs on brick 1. So what brick 2 gets in its place never moves to brick 3.
+  await pin(1);
+  await cluster.takeDown(3);
+  while (![1, 2].every((brick) => cluster.state.bricks[brick]!.full)) {
+    await host.append(host.blocksFor(0.005));
+    await cluster.run(1000);
+  }
+  await cluster.boot(3);
+  const other = new Ballast(cluster, "other", 8 * MiB, 1);
+  const write = () => host.complete(other.insist(() => other.write({ first: 0, count: 256 })));
+  assert.equal(await write(), "no_space");
+  assert.equal(strandedBricks(cluster.state)[0]?.number, 3);
+  await pin(null);
+  await cluster.until(() => !isSpaceExhausted(cluster.state, 2));
+  assert.equal(await write(), "good");
+  await host.verify();
 });
 
 test("deleted volumes and journals are kept if a power cut only hid reclaimable garbage", async () => {
