@@ -58,9 +58,16 @@ export const dataPathMutants: readonly Mutant[] = [
     {
       name: "any number of GET LBA STATUS commands run at once",
       file: "brick/volume/gateway/gateway-allocation.ts",
-      text: "KeyedTurns(queriesAtOnceMax)",
+      text: "KeyedTurns(shardLookupsMax)",
       instead: "KeyedTurns(Infinity)",
-      scenario: "a flood of GET LBA STATUS runs two at a time, and ends with the gateway",
+      scenario: "a flood of GET LBA STATUS waits at its own shard, and ends with the gateway",
+    },
+    {
+      name: "a shard that does not answer holds up every GET LBA STATUS",
+      file: "brick/volume/gateway/gateway-allocation.ts",
+      text: "String(shard)",
+      instead: '""',
+      scenario: "a flood of GET LBA STATUS waits at its own shard, and ends with the gateway",
     },
   ]),
   ...inFile("brick/chunk/outboard.test.ts", [

@@ -61,15 +61,21 @@ test("GET LBA STATUS caches empty ranges until they are written", async () => {
   assert.deepEqual(await empty(), { lengthBytes: 64 * KiB, mapped: false });
 });
 
-test("a flood of GET LBA STATUS runs two at a time, and ends with the gateway", async () => {
+test("a flood of GET LBA STATUS waits at its own shard, and ends with the gateway", async () => {
   const bench = makeBench(makeCluster(15), uncached);
-  const { cluster, gateway, lease, stats } = bench;
-  await write(bench, 0, large);
-  const before = stats.lookups;
-  lease.valid = false;
-  const flood = Array.from({ length: 100 }, () => gateway.allocation(0, 64 * KiB, 2));
-  await cluster.time.run(500);
-  assert.equal(stats.lookups - before, 2);
+  const { cluster, gateway, stats } = bench;
+  const primaryAt = (mib: number) => cluster.shardRecordOf(mib * MiB).primary;
+  const places = [0, 64, 128, 192];
+  const stuck = places.find((mib) => primaryAt(mib) !== 1)!;
+  const sound = places.find((mib) => primaryAt(mib) !== primaryAt(stuck))!;
+  for (const mib of [stuck, sound]) await write(bench, mib * MiB, large);
+  cluster.brick(primaryAt(stuck)).frozen = true;
+  const [before, startMs] = [stats.lookups, cluster.time.nowMs];
+  const flood = Array.from({ length: 100 }, () => gateway.allocation(stuck * MiB, 64 * KiB, 2));
+  const other = await cluster.time.until(gateway.allocation(sound * MiB, 64 * KiB, 2));
+  assert.deepEqual(other, { ok: true, runs: [{ lengthBytes: 64 * KiB, mapped: true }] });
+  assert.ok(cluster.time.nowMs - startMs < 100);
+  assert.equal(stats.lookups - before, 4 + 1);
   gateway.end("deleted");
   for (const reply of await cluster.time.until(Promise.all(flood))) {
     assert.deepEqual(reply, { ok: false, fault: { code: "deleted" } });

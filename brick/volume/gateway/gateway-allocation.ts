@@ -22,8 +22,11 @@ const lookupsMax = 16;
 /** How much written data an answer describes, if its query is not part of a scan. */
 const probeBytes = 16 * grainBytes;
 const endsMax = 32;
-/** A query can take 15 ms of CPU time, so hundreds at once would cost the brick its lease. */
-const queriesAtOnceMax = 2;
+/**
+ * The look-ups of all queries together, at one shard. A query can take 15 ms of CPU time, so
+ * hundreds at once would cost the brick its lease.
+ */
+const shardLookupsMax = 4;
 
 const noGrains: ReadonlyMap<number, readonly Extent[]> = new Map();
 
@@ -50,7 +53,7 @@ export class Allocations {
   readonly #waits = new Set<() => void>();
   /** Where the first runs of the last answers ended. Scans go on there. */
   readonly #ends = [0];
-  readonly #turns = new KeyedTurns(queriesAtOnceMax);
+  readonly #turns = new KeyedTurns(shardLookupsMax);
 
   constructor(attached: AttachedVolume, crossShardWrites: CrossShardWrites) {
     this.#attached = attached;
@@ -68,7 +71,7 @@ export class Allocations {
    * The command has no length, and qemu-nbd sends it before every read. So a query for one run at a
    * random place first probes a short range, which spares the look-ups and the wait for far writes.
    */
-  run(
+  async run(
     offsetBytes: number,
     lengthBytes: number,
     runsMax: number,
@@ -78,21 +81,13 @@ export class Allocations {
     const deadlineMs = attached.nowMs() + attached.options.operationDeadlineMs;
     const scan = (bytes: number) => this.#scan(offsetBytes, bytes, runsMax, origin, deadlineMs);
     const probes = runsMax === 1 && !this.#ends.includes(offsetBytes) && lengthBytes > probeBytes;
-    return this.#turns.run("", async () => {
-      // Look-ups on this brick may need no I/O, so let other work in between two queries.
-      await nextTurn(attached.platform.clock);
-      if (attached.isEnded() || attached.nowMs() >= deadlineMs) {
-        return { ok: false, fault: attached.endFault() };
-      }
-      if (origin.task?.cancelled) return { ok: false, fault: { code: "cancelled" } };
-      let reply = await scan(probes ? probeBytes : lengthBytes);
-      const first = reply.ok ? reply.runs[0] : undefined;
-      if (probes && first?.lengthBytes === probeBytes && !first.mapped)
-        reply = await scan(lengthBytes);
-      if (reply.ok) this.#ends.push(offsetBytes + (reply.runs[0]?.lengthBytes ?? 0));
-      if (this.#ends.length > endsMax) this.#ends.shift();
-      return reply;
-    });
+    let reply = await scan(probes ? probeBytes : lengthBytes);
+    const first = reply.ok ? reply.runs[0] : undefined;
+    if (probes && first?.lengthBytes === probeBytes && !first.mapped)
+      reply = await scan(lengthBytes);
+    if (reply.ok) this.#ends.push(offsetBytes + (reply.runs[0]?.lengthBytes ?? 0));
+    if (this.#ends.length > endsMax) this.#ends.shift();
+    return reply;
   }
 
   async #scan(
@@ -123,6 +118,7 @@ export class Allocations {
         continue;
       }
       if (next >= readableEnd) break;
+      if (origin.task?.cancelled) return { ok: false, fault: { code: "cancelled" } };
       hasAsked = true;
       const spans = shardRunsFrom(next, readableEnd, parallel);
       const replies = await Promise.all(
@@ -157,7 +153,8 @@ export class Allocations {
     if (!(await this.#whenReadable(list.atBytes, count * grainBytes, deadlineMs))) return;
     const fill = map.beginFill(first, count);
     const emptyIn = async (shard: number) => {
-      const reply = await this.#ask(this.#attached.linkTo(shard), first, count, deadlineMs);
+      const link = this.#attached.linkTo(shard);
+      const reply = await this.#inTurn(link, () => this.#ask(link, first, count, deadlineMs));
       return reply?.grains.size === 0 ? reply.coveredCount : 0;
     };
     const coveredCount = Math.min(...(await Promise.all(record.shards.map(emptyIn))));
@@ -200,13 +197,25 @@ export class Allocations {
   }
 
   /** Looks up consecutive grains of one shard. Resolves to null on timeout. */
-  async #lookup(grain: number, count: number, deadlineMs: number) {
+  #lookup(grain: number, count: number, deadlineMs: number) {
     const { map } = this.#attached;
-    const fill = map.beginFill(grain, count);
-    const reply = await this.#ask(this.#attached.linkOf(grain), grain, count, deadlineMs);
-    if (reply?.grains.size === 0) map.endEmptyFill(fill, reply.coveredCount);
-    else map.endFill(fill, null);
-    return reply;
+    const link = this.#attached.linkOf(grain);
+    return this.#inTurn(link, async () => {
+      const fill = map.beginFill(grain, count);
+      const reply = await this.#ask(link, grain, count, deadlineMs);
+      if (reply?.grains.size === 0) map.endEmptyFill(fill, reply.coveredCount);
+      else map.endFill(fill, null);
+      return reply;
+    });
+  }
+
+  /** Each shard has its own queue, so one that does not answer holds up no query of the others. */
+  #inTurn<Reply>({ shard }: ShardLink, lookUp: () => Promise<Reply>): Promise<Reply> {
+    return this.#turns.run(String(shard), async () => {
+      // A look-up on this brick may need no I/O, so let other work in first.
+      await nextTurn(this.#attached.platform.clock);
+      return lookUp();
+    });
   }
 
   #ask(link: ShardLink, grain: number, count: number, deadlineMs: number) {
