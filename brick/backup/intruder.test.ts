@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { backUpVolume } from "./backup-run.ts";
 import { Repository } from "./repository.ts";
+import { repositoryFileName } from "./repository-file.ts";
 import { listBackups, lockBackup, locksIn } from "./retention.ts";
 import { StoreError, type StoreVersions } from "./store/backup-store.ts";
 import { MemoryStore } from "./store/testing/memory-store.ts";
@@ -42,4 +43,14 @@ test("a lock does not count as enforced if END cannot see versions", async () =>
   const versions: StoreVersions = { list: () => empty.list(""), readersOf: async () => [] };
   Object.assign(repository.store, { versions });
   assert.equal(await lockBackup(repository, name, untilMs), false);
+});
+
+test("an object with somebody else's weaker lock does not leave the others unlocked", async () => {
+  const { repository, name, untilMs } = await lockedBackup();
+  const asked: string[] = [];
+  repository.store.lock = async (object) => {
+    if (asked.push(object) === 1) throw new StoreError("locked", "it is governed");
+  };
+  assert.equal(await lockBackup(repository, name, untilMs), false);
+  assert.ok(asked.includes(repositoryFileName));
 });

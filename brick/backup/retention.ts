@@ -69,16 +69,22 @@ export async function lockBackup(
   const known = (await lockObjects(repository)).get(name) ?? { untilMs: 0, names: [] };
   const latestMs = Math.max(untilMs, known.untilMs);
   const locks = untilMs > known.untilMs ? [await putLock(repository, name, untilMs)] : known.names;
+  let isEnforced = true;
+  // An object that keeps somebody else's weaker lock must not leave the others without any.
+  const noteWeakerLock = (error: unknown) => {
+    if (!(error instanceof StoreError && error.fault === "locked")) throw error;
+    isEnforced = false;
+  };
   try {
     // Lock the objects even if the backup already has a lock: that call may have been interrupted.
     for (const objectName of [name, ...locks, ...packs]) {
-      await objects.lock(objectName, latestMs);
+      await objects.lock(objectName, latestMs).catch(noteWeakerLock);
     }
     for (const fileName of [repositoryFileName, scriptName]) {
       const isThere = (await repository.store.get(fileName, { lastBytes: 1 })) !== null;
-      if (isThere) await repository.store.lock(fileName, latestMs);
+      if (isThere) await repository.store.lock(fileName, latestMs).catch(noteWeakerLock);
     }
-    return await canReadVersions(repository.store, objects.storedName(name));
+    return isEnforced && (await canReadVersions(repository.store, objects.storedName(name)));
   } catch (error) {
     if (error instanceof StoreError && error.fault === "unsupported") return false;
     throw error;

@@ -10,6 +10,14 @@ export const hostileStoreMutants: readonly Mutant[] = [
     caughtBy: ["brick/backup/store/s3-store.test.ts"],
     scenario: "a lock fails if a hidden version's could be lifted, or if there are too many",
   },
+  {
+    name: "one denied request hides a bucket's versions for good",
+    file: "brick/backup/store/s3-store.ts",
+    text: 'codeOfReply(reply) === "AccessDenied"',
+    instead: "false",
+    caughtBy: ["brick/backup/store/s3-store.test.ts"],
+    scenario: "versions are found as soon as a key that was denied may read them",
+  },
   ...inFile("brick/backup/store/sealed-store.test.ts", [
     {
       name: "only the oldest version of a hidden object is tried",

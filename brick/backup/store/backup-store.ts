@@ -26,6 +26,7 @@ export interface BackupStore {
   remove(names: readonly string[]): Promise<void>;
   /**
    * Forbids deleting or replacing the object until `untilMs` (since 1970). Never shortens a lock.
+   * Rejects as "locked" if the object keeps a weaker lock of somebody else.
    */
   lock(name: string, untilMs: number): Promise<void>;
   /**

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
-import { createServer } from "node:http";
+import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { describe, test } from "node:test";
+import { describe, type TestContext, test } from "node:test";
 import { KiB, MiB, TiB } from "../../sizes.ts";
 import type { StoreFault } from "./backup-store.ts";
 import { s3Place } from "./s3-address.ts";
@@ -41,6 +41,19 @@ async function withServer(body: (rig: ServerRig) => Promise<void>, sizeBytes?: n
   }
 }
 
+/** Opens a store whose server answers as the test says. */
+async function scriptedStore(t: TestContext, answer: RequestListener): Promise<S3Store> {
+  const server = createServer(answer);
+  t.after(() => server.close().closeAllConnections());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  return storeIn(`http://127.0.0.1:${port}`, { accessKeyId: "a", secretAccessKey: "b" });
+}
+
+const versionOfA = (id: number) =>
+  `<Version><Key>end/a</Key><VersionId>${id}</VersionId></Version>`;
+const accessDenied = "<Error><Code>AccessDenied</Code></Error>";
+
 describe("an S3-compatible store", () => {
   test("a truncated or non-S3 reply is not mistaken for a complete listing", async () => {
     let answer = "";
@@ -63,32 +76,49 @@ describe("an S3-compatible store", () => {
 
   test("a lock fails if a hidden version's could be lifted, or if there are too many", async (t) => {
     let versionCount = 1;
-    const server = createServer(({ url = "" }, response) => {
-      const version = "<Version><Key>end/a</Key><VersionId>1</VersionId></Version>";
+    const store = await scriptedStore(t, ({ url = "" }, response) => {
       const mode = url.includes("versionId=1") ? "GOVERNANCE" : "COMPLIANCE";
       const rule = `<Mode>${mode}</Mode><RetainUntilDate>2100-01-01</RetainUntilDate>`;
       if (url.includes("versioning")) response.end("<Status>Enabled</Status>");
-      else if (url.includes("versions")) response.end(version.repeat(versionCount));
+      else if (url.includes("versions")) response.end(versionOfA(1).repeat(versionCount));
       else response.end(`<Retention>${rule}</Retention>`);
     });
-    t.after(() => server.close().closeAllConnections());
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const { port } = server.address() as AddressInfo;
-    const store = storeIn(`http://127.0.0.1:${port}`, { accessKeyId: "a", secretAccessKey: "b" });
     await assert.rejects(store.lock("a", Date.now()), /ignores locks/);
     versionCount = 101;
     await assert.rejects(store.lock("a", Date.now()), /more than 100 versions/);
   });
 
+  test("a version that keeps a lock in the mode GOVERNANCE is reported after the others", async (t) => {
+    const modes: Record<string, string> = { 1: "GOVERNANCE", 2: "GOVERNANCE" };
+    const store = await scriptedStore(t, ({ method, url = "" }, response) => {
+      const id = /versionId=(\d)/.exec(url)?.[1] ?? "";
+      if (method === "PUT" && id === "2") modes[id] = "COMPLIANCE";
+      const rule = `<Mode>${modes[id]}</Mode><RetainUntilDate>2100-01-01</RetainUntilDate>`;
+      if (url.includes("versioning")) response.end("<Status>Enabled</Status>");
+      else if (url.includes("versions")) response.end(versionOfA(2) + versionOfA(1));
+      else if (method === "PUT" && id === "1") response.writeHead(403).end(accessDenied);
+      else response.end(`<Retention>${rule}</Retention>`);
+    });
+    await rejectsWith("locked", () => store.lock("a", Date.now()));
+    assert.equal(modes[2], "COMPLIANCE");
+  });
+
+  test("versions are found as soon as a key that was denied may read them", async (t) => {
+    let isDenied = true;
+    const store = await scriptedStore(t, ({ url = "" }, response) => {
+      if (isDenied) response.writeHead(403).end(accessDenied);
+      else response.end(url.includes("versioning") ? "<Status>Enabled</Status>" : versionOfA(1));
+    });
+    assert.equal((await store.versions.readersOf("a")).length, 0);
+    isDenied = false;
+    assert.equal((await store.versions.readersOf("a")).length, 1);
+  });
+
   test("a listing without an end, a huge answer and control codes in a message are stopped", async (t) => {
     let answer = { status: 200, text: "" };
-    const server = createServer((_request, response) =>
+    const store = await scriptedStore(t, (_request, response) =>
       response.writeHead(answer.status).end(answer.text),
     );
-    t.after(() => server.close().closeAllConnections());
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const { port } = server.address() as AddressInfo;
-    const store = storeIn(`http://127.0.0.1:${port}`, { accessKeyId: "a", secretAccessKey: "b" });
     const more = "<IsTruncated>true</IsTruncated><NextContinuationToken>1</NextContinuationToken>";
     answer.text = `<ListBucketResult>${more}</ListBucketResult>`;
     await assert.rejects(namesIn(store, "backups/"), /a list that never ends/);

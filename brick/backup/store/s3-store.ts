@@ -43,6 +43,11 @@ interface Version {
   readonly id: string;
 }
 
+interface VersionLock {
+  readonly mode: string;
+  readonly untilMs: number;
+}
+
 export class S3Store implements ServerAccess {
   readonly address: string;
   readonly #client: S3Client;
@@ -113,7 +118,7 @@ export class S3Store implements ServerAccess {
 
   /** Lists all versions that hold data, each object's newest first. */
   async *#listVersions(prefix: string): AsyncIterable<StoredObject & Version> {
-    if (!(this.#keepsVersions ??= await this.#askForVersions())) return;
+    if (!(await this.#hasVersions())) return;
     const ownPrefix = this.#client.place.prefix;
     for await (const xml of this.#versionPages(prefix, ["AccessDenied"])) {
       for (const found of elementsOf(xml, "Version")) {
@@ -227,7 +232,7 @@ export class S3Store implements ServerAccess {
   async remove(names: readonly string[]): Promise<void> {
     for (const name of names) requireObjectName(name);
     if (names.length === 0) return;
-    const keepsVersions = (this.#keepsVersions ??= await this.#askForVersions());
+    const keepsVersions = await this.#hasVersions();
     for (let at = 0; at < names.length; at += batchNamesMax) {
       const batch = names.slice(at, at + batchNamesMax);
       if (!keepsVersions) {
@@ -245,20 +250,24 @@ export class S3Store implements ServerAccess {
       const text = `has more than ${versionsMax} versions: somebody else writes to this store`;
       throw new StoreError("wrong", `cannot lock ${name} in ${this.address}, which ${text}`);
     }
+    let areAllLocked = true;
     for (const version of versions.length > 0 ? versions : [{ name, id: "" }]) {
-      await this.#lockVersion(version, untilMs);
+      if (!(await this.#lockVersion(version, untilMs))) areAllLocked = false;
     }
+    if (areAllLocked) return;
+    const text = "has a lock in the mode GOVERNANCE, which the store does not let END change";
+    throw new StoreError("locked", `${this.address}/${name} ${text}`);
   }
 
-  async #lockVersion(version: Version, untilMs: number): Promise<void> {
-    const isLocked = async () => {
-      const lock = await this.#lockOf(version);
-      // Suitable credentials can lift a lock in the mode GOVERNANCE.
-      return lock?.mode === "COMPLIANCE" && lock.untilMs >= untilMs - retentionStepMs;
-    };
+  /** False if the version keeps a lock in the mode GOVERNANCE, which some credentials can lift. */
+  async #lockVersion(version: Version, untilMs: number): Promise<boolean> {
+    const isEnough = (lock: VersionLock | null) =>
+      lock?.mode === "COMPLIANCE" && lock.untilMs >= untilMs - retentionStepMs;
     // Read the retention first: a store that does not know `?retention` might treat the PUT below
     // as overwriting the object.
-    if (await isLocked()) return;
+    const before = await this.#lockOf(version);
+    if (isEnough(before)) return true;
+    const isGoverned = before?.mode === "GOVERNANCE";
     const until = new Date(Math.ceil(untilMs / retentionStepMs) * retentionStepMs).toISOString();
     const rule = [element("Mode", "COMPLIANCE"), element("RetainUntilDate", until)];
     const reply = await this.#client.call({
@@ -266,15 +275,16 @@ export class S3Store implements ServerAccess {
       key: version.name,
       query: { retention: "", ...queryFor(version) },
       body: [Buffer.from(element("Retention", ...rule))],
-      expected: ["InvalidRequest"],
+      expected: isGoverned ? ["InvalidRequest", "AccessDenied"] : ["InvalidRequest"],
     });
+    if (reply.status >= 400 && isGoverned) return false;
     if (reply.status >= 400) throw this.#withoutLocks();
-    if (await isLocked()) return;
+    if (isEnough(await this.#lockOf(version))) return true;
     throw new StoreError("unsupported", `${this.address}: the store ignores locks`);
   }
 
   /** Returns null if the version is not locked. */
-  async #lockOf(version: Version): Promise<{ mode: string; untilMs: number } | null> {
+  async #lockOf(version: Version): Promise<VersionLock | null> {
     const { name } = version;
     const reply = await this.#client.call({
       method: "GET",
@@ -299,15 +309,20 @@ export class S3Store implements ServerAccess {
   }
 
   /** Whether the bucket is versioned. False if the request is unsupported or denied. */
-  async #askForVersions(): Promise<boolean> {
+  async #hasVersions(): Promise<boolean> {
+    if (this.#keepsVersions !== null) return this.#keepsVersions;
     const reply = await this.#client.call({
       method: "GET",
       key: "",
       query: { versioning: "" },
       expected: ["AccessDenied", "NotImplemented", "MethodNotAllowed"],
     });
+    // A denial is not remembered, because the key may get its permissions at any time.
+    if (reply.status >= 400 && codeOfReply(reply) === "AccessDenied") return false;
     // A bucket with suspended versioning still has old versions, so any status counts.
-    return reply.status < 400 && textOf(reply.body.toString("utf8"), "Status") !== "";
+    this.#keepsVersions =
+      reply.status < 400 && textOf(reply.body.toString("utf8"), "Status") !== "";
+    return this.#keepsVersions;
   }
 
   async #versionsOf(name: string): Promise<Version[]> {

@@ -170,7 +170,7 @@ export async function lockBackup(admin: Admin, choice: BackupChoice, askedMs: nu
   const isEnforced = await work(admin, repository, { name: "lock", backup, untilMs });
   if (!isEnforced) {
     admin.warnings.push(
-      "the store has no Object Lock, or END may not read its versions: END keeps the backup, but anybody with the store's credentials can take it away",
+      "the store has no Object Lock, keeps its own in the mode GOVERNANCE, or does not let END read its versions: END keeps the backup, but anybody with the store's credentials can take it away",
     );
   }
   return backupView(repository.name, { ...chosen, lockedUntilMs: untilMs });
