@@ -118,6 +118,13 @@ export const secretMutants: readonly Mutant[] = [
       scenario: "no lock begins while the leader's date is wrong, but another brick's date may be",
     },
     {
+      name: "a snapshot's age goes by one brick's date",
+      file: "control/api/snapshots/snapshot-routes.ts",
+      text: "(await admin.agreedWallMs())",
+      instead: "admin.wallMs()",
+      scenario: "a snapshot's age does not go by the wrong date of the brick that is asked",
+    },
+    {
       name: "the cluster's time follows the leader's clock alone",
       file: "control/membership/cluster-clock.ts",
       text: "Math.min(ownMs, this.#confirmedMs + unconfirmedMsMax)",

@@ -198,7 +198,10 @@ export async function requireAgreedDate(admin: Admin): Promise<void> {
   const stats = await admin.stats();
   const leader = admin.node.control.leader();
   const leaderMs = stats.get(leader)?.wallMs;
-  if (leaderMs === undefined) return;
+  if (leaderMs === undefined) {
+    const message = "cannot lock a snapshot now: the leader has not told its date; try again";
+    throw new Refusal("unavailable", message);
+  }
   const differing = [...stats]
     .filter(([, { wallMs }]) => Math.abs(wallMs - leaderMs) > clockDifferenceMsMax)
     .map(([number]) => number);

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { timeOf } from "../../../control/api/resources/fields.ts";
 import { unconfirmedMsMax } from "../../../control/membership/cluster-clock.ts";
+import { brickStatsMessage } from "../../../control/node/brick-stats.ts";
 import { advanceTime } from "../../../control/state/cluster-machine.ts";
 import { TestCluster } from "../../../control/state/testing/test-cluster.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
@@ -57,6 +58,32 @@ test("no lock begins while the leader's date is wrong, but another brick's date 
   await lock();
   await world.runFor(100);
   assert.ok(cluster.state.snapshots[0]!.lockedUntilMs > 23 * hourMs);
+});
+
+test("no lock begins while the leader's date is unknown", async () => {
+  const cluster = await SimCluster.start();
+  const { leader, asked } = rolesIn(cluster);
+  await cluster.snapshot("kept");
+  const until = timeOf(cluster.state.wallTimeMs + 24 * hourMs);
+  cluster.lose(asked, brickStatsMessage.type);
+  cluster.world.machine(leader).clock.wallSkewMs = 23 * hourMs;
+  const reply = await cluster
+    .at(asked)
+    .ask("POST /v1/snapshots/{name}/lock", { name: "kept", until });
+  assert.match(JSON.stringify(reply), /has not told its date/);
+});
+
+test("a snapshot's age does not go by the wrong date of the brick that is asked", async () => {
+  const cluster = await SimCluster.start();
+  const { asked } = rolesIn(cluster);
+  await cluster.snapshot("young");
+  await cluster.run(2000);
+  cluster.world.machine(asked).clock.wallSkewMs = 25 * hourMs;
+  const olderThan = async (olderThanSeconds: number) => {
+    const reply = await cluster.at(asked).ask("GET /v1/snapshots", { olderThanSeconds });
+    return reply.ok && reply.value.items.length;
+  };
+  assert.deepEqual([await olderThan(1), await olderThan(86_400)], [1, 0]);
 });
 
 test("a fast leader gains nothing while a voter is down, and a restarted voter stalls nothing", async () => {
