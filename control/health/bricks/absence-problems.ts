@@ -1,7 +1,10 @@
 import {
   type BrickRecord,
+  brickOf,
   type ClusterState,
   isReachable,
+  replicasOf,
+  type ShardRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
@@ -19,6 +22,7 @@ import {
   wallOf,
 } from "../health-input.ts";
 import { copyHindrance, copyProgress } from "../jobs.ts";
+import { downBricks } from "../safety.ts";
 import { type CopyLimit, repairLimit } from "../volumes/copy-limit.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
 
@@ -102,10 +106,25 @@ function serviceTexts(state: ClusterState, numbers: readonly number[]): string[]
 }
 
 function giveUpText(state: ClusterState, numbers: readonly number[]): string {
-  const isNeeded = state.shards.some((shard) => liveMembers(state, shard).length === 0);
-  if (isNeeded) return "without it, some data cannot be reached";
+  const unserved = state.shards.filter((shard) => liveMembers(state, shard).length === 0);
+  if (unserved.length > 0) {
+    const needed = "without it, some data cannot be reached";
+    const hasWayOn = unserved.every((shard) => hasDamagedReplicas(state, shard));
+    if (!hasWayOn || downBricks(state).length > 1) return needed;
+    return `${needed}; if it cannot come back, \`endisk brick remove ${numbers[0]} --lost --accept-loss\` goes on with the damaged map replicas, which lack no acknowledged write if a power cut was their only damage`;
+  }
   if (numbers.length > 1) return "if one cannot come back: `endisk brick remove NUMBER --lost`";
   return `if it cannot come back: \`endisk brick remove ${numbers[0]} --lost\``;
+}
+
+/**
+ * Whether running bricks have an unserved shard's whole history: the records before its oldest
+ * view, and the log of each view. They are damaged then, if only by an incomplete last write.
+ */
+function hasDamagedReplicas(state: ClusterState, shard: ShardRecord): boolean {
+  const views = [...shard.chain, shard];
+  const isRunning = (brick: number) => isReachable(brickOf(state, brick));
+  return [views[0]!.members, ...views.map(replicasOf)].every((bricks) => bricks.some(isRunning));
 }
 
 /** Reports a draining or lost brick, until it is removed and its copies are rebuilt. */

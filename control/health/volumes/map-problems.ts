@@ -151,7 +151,9 @@ function damaged(facts: HealthInput): Finding[] {
   const problem = {
     code: "replicas_damaged",
     what: `${counted(shards.length, "map shard")} with a damaged replica, on ${bricksText(bricks)}`,
-    doing: "intact replicas lead, and the damaged ones are restored from them",
+    doing: shards.every((shard) => liveMembers(state, shard).length > 0)
+      ? "intact replicas lead, and the damaged ones are restored from them"
+      : "shards without an intact replica wait for all bricks that hold one of their replicas",
     advice: "keep the other bricks running until this is done",
     isCause: ["damaged replicas"],
     because: bricks.map(diskOf),

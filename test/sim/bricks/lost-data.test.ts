@@ -274,3 +274,31 @@ test("if all replicas of a shard lose the same record, status names the volumes 
   await cluster.until(() => cluster.shard(shard).restartedIn !== undefined);
   await cluster.settled();
 });
+
+for (const role of ["primary", "backup replica"]) {
+  test(`if a ${role} stays dead after a power cut, status names a way on without loss`, async () => {
+    const cluster = await SimCluster.start();
+    await cluster.disk.fill(8);
+    await cluster.disk.writeText(1, 8, "acknowledged");
+    await cluster.settled();
+    const { primary, members } = cluster.shard(cluster.state.volumes[volumeName]!.shards[0]);
+    const backup = members.find((brick) => brick !== primary)!;
+    const [dead, torn] = role === "primary" ? [primary, backup] : [backup, primary];
+    cluster.sicken(dead, 1000, 1000);
+    cluster.disk.askWrite(primary, 9, "under way");
+    await cluster.run(10);
+    cluster.crash(...cluster.bricks);
+    flipBit(cluster, "under way", torn);
+    await cluster.boot(...cluster.bricks.filter((brick) => brick !== dead));
+    await cluster.run(20_000);
+    assert.equal(await cluster.answerTo(cluster.disk.askRead(torn, 8), 1000), null);
+    const [down, damaged] = await problemsAt(cluster, torn);
+    assert.match(down!.advice, new RegExp(`endisk brick remove ${dead} --lost --accept-loss`));
+    assert.match(damaged!.doing, /wait for all bricks/);
+    const removal = { number: dead, lost: true, acceptLoss: true };
+    assert.ok((await cluster.at(torn).ask("POST /v1/bricks/{number}/remove", removal)).ok);
+    await cluster.run(60_000);
+    await untilProblems(cluster, torn, []);
+    await cluster.disk.verify({ through: torn });
+  });
+}
