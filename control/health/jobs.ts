@@ -8,7 +8,7 @@ import {
   widenedVolumes,
 } from "../../brick/cluster/cluster-state.ts";
 import { flatteningOf } from "../../brick/cluster/flattening.ts";
-import { shareBytesOf } from "../../brick/cluster/placement/fair-share.ts";
+import { isAllMoved, shareBytesOf } from "../../brick/cluster/placement/fair-share.ts";
 import { spaceInView } from "../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../brick/cluster/placement/placement.ts";
 import { bytesIn, withoutRange } from "../../brick/cluster/records/loss-records.ts";
@@ -280,6 +280,7 @@ function rebalanceWaitsFor({ state, stats }: HealthInput, brick: BrickRecord): s
   if (brick.isBypassed) return `brick ${brick.number} is bypassed: check its disk`;
   if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
   if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
+  if (isAllMoved(state)) return "no more data belong on it; end a pin, or add a brick";
   if (state.rebalance === "on") return "";
   return "hosts must be idle for this; `endisk rebalance on` does not wait for that";
 }

@@ -120,8 +120,8 @@ export const secretMutants: readonly Mutant[] = [
     {
       name: "a snapshot's age goes by one brick's date",
       file: "control/api/snapshots/snapshot-routes.ts",
-      text: "(await admin.agreedWallMs())",
-      instead: "admin.wallMs()",
+      text: "agreedWallMs(0)",
+      instead: "agreedWallMs()",
       scenario: "a snapshot's age does not go by the wrong date of the brick that is asked",
     },
     {

@@ -132,8 +132,8 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: rebalancing does not notice that a pin has ended",
       file: "brick/upkeep/repair/balance.ts",
-      text: "pinsOfShard(deps.state(), shard)",
-      instead: "shard",
+      text: "volumesWithPin(deps.state(), shard)",
+      instead: "[]",
       scenario: "writes are refused once nothing more can move, and go on when the pin ends",
     },
     {

@@ -1,7 +1,7 @@
 import type { BrickHealth } from "../../cluster/brick-reports.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { balanceGoal, strandedBricks } from "../../cluster/placement/fair-share.ts";
-import { pinsOfShard } from "../../cluster/placement/pins.ts";
+import { volumesWithPin } from "../../cluster/placement/pins.ts";
 import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -42,8 +42,10 @@ export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced
     newWalk: () => new ShardWalk(),
     goalOf: ({ shard }) => {
       const goal = balanceGoal(deps.state());
+      if (goal === null) return null;
       // Pins decide where chunks belong, so a change of them calls for a new pass.
-      return goal && `${goal} ${pinsOfShard(deps.state(), shard)}`;
+      const pinned = volumesWithPin(deps.state(), shard);
+      return [goal, ...pinned.map(({ uuid, pin }) => `${uuid}@${pin}`)].join();
     },
     mayRun: (_replica, walk) => walk.isDue(deps.platform.clock.nowMs()) && mayMove(deps),
     visit: (page) => {

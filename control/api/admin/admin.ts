@@ -159,10 +159,10 @@ export class Admin {
     return warnings.length === 0 ? reply : { ...(reply as object), warnings };
   }
 
-  /** The median of the bricks' dates, for what cannot be corrected later. Ours breaks a tie. */
-  async agreedWallMs(): Promise<number> {
+  /** The median of the bricks' dates, for what cannot be corrected later. `tieMs` breaks a tie. */
+  async agreedWallMs(tieMs = this.wallMs()): Promise<number> {
     const dates = [...(await this.stats()).values()].map(({ wallMs }) => wallMs);
-    if (dates.length % 2 === 0) dates.push(this.wallMs());
+    if (dates.length % 2 === 0) dates.push(tieMs);
     return dates.sort((a, b) => a - b)[dates.length >> 1]!;
   }
 

@@ -89,10 +89,10 @@ export const snapshotRoutes = {
     act: async (admin, input) => {
       const all = await snapshotsIn(admin, input.volume);
       const { destroyed = {} } = admin.state;
-      // Callers delete what this filter lists, so one brick's wrong date must not decide.
+      // Callers delete what this filter lists, so of two dates the earlier one counts.
       const { olderThanSeconds: seconds } = input;
       const beforeMs =
-        seconds === undefined ? Infinity : (await admin.agreedWallMs()) - 1000 * seconds;
+        seconds === undefined ? Infinity : (await admin.agreedWallMs(0)) - 1000 * seconds;
       const found = all
         .filter(({ takenMs }) => takenMs < beforeMs)
         .filter((snapshot) => hasLabel(snapshot, input.label))

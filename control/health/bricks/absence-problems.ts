@@ -10,7 +10,7 @@ import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { isAwaited } from "../../state/bricks/brick-commands.ts";
 import { bricksText, counted, isAre } from "../../state/counted-text.ts";
-import { liveMembers } from "../../state/shards/shard-commands.ts";
+import { holdsReplica, liveMembers } from "../../state/shards/shard-commands.ts";
 import {
   causesOf,
   type Finding,
@@ -109,19 +109,23 @@ function giveUpText(state: ClusterState, numbers: readonly number[]): string {
   const unserved = state.shards.filter((shard) => liveMembers(state, shard).length === 0);
   if (unserved.length > 0) {
     const needed = "without it, some data cannot be reached";
-    const hasWayOn = unserved.every((shard) => hasDamagedReplicas(state, shard));
-    if (!hasWayOn || downBricks(state).length > 1) return needed;
-    return `${needed}; if it cannot come back, \`endisk brick remove ${numbers[0]} --lost --accept-loss\` goes on with the damaged map replicas, which lack no acknowledged write if a power cut was their only damage`;
+    const [number] = numbers as [number];
+    const isOnlyOne = numbers.length === 1 && downBricks(state).length === 1;
+    if (!isOnlyOne || !unserved.every((shard) => mayGoOnWithout(state, shard, number)))
+      return needed;
+    return `${needed}; only if it cannot come back, \`endisk brick remove ${number} --lost --accept-loss\` tries the map replicas that are left, and gives up whatever only this brick has`;
   }
   if (numbers.length > 1) return "if one cannot come back: `endisk brick remove NUMBER --lost`";
   return `if it cannot come back: \`endisk brick remove ${numbers[0]} --lost\``;
 }
 
 /**
- * Whether running bricks have an unserved shard's whole history: the records before its oldest
- * view, and the log of each view. They are damaged then, if only by an incomplete last write.
+ * Whether an unserved shard waits for this brick, although running bricks had its oldest view's
+ * records and each view's log. A power cut may have damaged only their last write. The state does
+ * not tell whether they still have the rest.
  */
-function hasDamagedReplicas(state: ClusterState, shard: ShardRecord): boolean {
+function mayGoOnWithout(state: ClusterState, shard: ShardRecord, number: number): boolean {
+  if (!holdsReplica(shard, number)) return false;
   const views = [...shard.chain, shard];
   const isRunning = (brick: number) => isReachable(brickOf(state, brick));
   return [views[0]!.members, ...views.map(replicasOf)].every((bricks) => bricks.some(isRunning));

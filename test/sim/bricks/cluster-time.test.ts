@@ -75,7 +75,7 @@ test("no lock begins while the leader's date is unknown", async () => {
 
 test("a snapshot's age does not go by the wrong date of the brick that is asked", async () => {
   const cluster = await SimCluster.start();
-  const { asked } = rolesIn(cluster);
+  const { voter, asked } = rolesIn(cluster);
   await cluster.snapshot("young");
   await cluster.run(2000);
   cluster.world.machine(asked).clock.wallSkewMs = 25 * hourMs;
@@ -84,6 +84,8 @@ test("a snapshot's age does not go by the wrong date of the brick that is asked"
     return reply.ok && reply.value.items.length;
   };
   assert.deepEqual([await olderThan(1), await olderThan(86_400)], [1, 0]);
+  await cluster.takeDown(voter);
+  assert.equal(await olderThan(86_400), 0);
 });
 
 test("a fast leader gains nothing while a voter is down, and a restarted voter stalls nothing", async () => {

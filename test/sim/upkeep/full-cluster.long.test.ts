@@ -237,6 +237,7 @@ test("writes are refused once nothing more can move, and go on when the pin ends
   const write = () => host.complete(other.insist(() => other.write({ first: 0, count: 256 })));
   assert.equal(await write(), "no_space");
   assert.equal(strandedBricks(cluster.state)[0]?.number, 3);
+  assert.match(JSON.stringify((await cluster.api("GET /v1/status")).jobs), /end a pin/);
   await pin(null);
   await cluster.until(() => !isSpaceExhausted(cluster.state, 2));
   assert.equal(await write(), "good");
