@@ -39,6 +39,7 @@ const sampleEveryMs = 10_000;
 /** Each quarter of a run has whole rounds of faults: one for each this many minutes of the run. */
 const minutesPerRound = 90;
 const faultEveryMsMin = 60_000;
+const backupEverySecondsMin = 300;
 /** The limit for steps that move the whole volume. */
 const copyMsMax = 3_600_000;
 
@@ -138,7 +139,8 @@ export class Endurance {
     mkdirSync(repository);
     const place = ["--at", repository, "--recovery-file", this.#recoveryFile];
     await this.#endisk(primary, "repository create offsite", ...place);
-    await this.#endisk(primary, "backup schedule db --every 5m --keep hourly=2");
+    const every = `${backupEverySeconds(this.#plan.minutes)}s`;
+    await this.#endisk(primary, `backup schedule db --every ${every} --keep hourly=2`);
     await this.#endisk(primary, "snapshot schedule --volume db --keep hourly=1");
     await this.#endisk(primary, "mirror create db --volume db --to oslo --mode remote-sync --wait");
   }
@@ -254,6 +256,15 @@ export class Endurance {
   #save(file: string, text: string): void {
     appendFileSync(join(this.#plan.out, file), text);
   }
+}
+
+/**
+ * The shortest period that divides a quarter of the run, so that backups meet the same faults in
+ * each. With 4.5 backups in a quarter, the mean memory of a site went up and down by 6 %.
+ */
+function backupEverySeconds(minutes: number): number {
+  const quarterSeconds = Math.max((60 * minutes) / 4, backupEverySecondsMin);
+  return Math.round(quarterSeconds / Math.floor(quarterSeconds / backupEverySecondsMin));
 }
 
 function endisk(...args: string[]): Promise<string> {

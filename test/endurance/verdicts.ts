@@ -58,6 +58,8 @@ const problemSharesMax: Readonly<Record<string, number>> = {
   commands_stalled: 0.1,
   mirror_unprotected: 0.1,
   mirror_failing: 0.1,
+  // The secondary says this of a mirror that has been unprotected for a minute.
+  mirror_behind: 0.05,
   brick_behind: 0.1,
   brick_starved: 0.05,
   memory_small: 0.05,
