@@ -34,7 +34,7 @@ export interface EndurancePlan {
 
 const [bricks, copies] = [3, 2];
 /** The database's share of the bricks at first. Its log and the snapshots bring that to 75 %. */
-const databaseShare = 0.635;
+const databaseShare = 0.66;
 const sampleEveryMs = 10_000;
 /** Each quarter of a run has whole rounds of faults: one for each this many minutes of the run. */
 const minutesPerRound = 90;
