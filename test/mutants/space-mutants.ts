@@ -149,8 +149,8 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: writes are refused while data move to a new brick",
       file: "brick/cluster/placement/full-bricks.ts",
-      text: "return !isBalancing && !isDestroying",
-      instead: "return !isDestroying",
+      text: "return isBalancing || stranded",
+      instead: "return stranded",
       scenario: "writes wait while data move to a new brick, also with a pinned volume",
     },
   ]),

@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { type TestContext, test } from "node:test";
 import { type Role, roles } from "../../../brick/cluster/records/accounts.ts";
+import { stats } from "../../health/testing/healthy-input.ts";
+import { type BrickStats, brickStatsMessage } from "../../node/brick-stats.ts";
 import { red, SnapshotScene } from "../../state/testing/snapshot-scene.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import { listenApiFront } from "../api-front-io.ts";
@@ -119,7 +121,11 @@ test("an operator can neither end a lock nor lower the copies that it protects",
   const scene = new SnapshotScene();
   const id = scene.take("monday", [red]);
   scene.ok({ type: "lockSnapshot", id, untilMs: scene.state.wallTimeMs + 86_400_000 });
-  const { stub, as } = await serve(t, new StubNode(scene.state));
+  // A lock needs the bricks' dates. The space in their reports is too little for a third copy.
+  let report: BrickStats | null = stats;
+  const request = async (_brick: number, message: unknown) =>
+    message === brickStatsMessage ? report : null;
+  const { stub, as } = await serve(t, new StubNode(scene.state, { calls: { request } }));
   const operator = as("operator");
   const until = new Date(scene.state.wallTimeMs + 1000).toISOString();
   const attempts = [
@@ -130,6 +136,7 @@ test("an operator can neither end a lock nor lower the copies that it protects",
     await operator("POST /v1/snapshots/{name}/lock", { name: "monday", until }),
   ];
   for (const reply of attempts) assert.match(reply.ok ? "" : reply.fault.message, /is locked/);
+  report = null;
   await must(operator("POST /v1/volumes/{name}/set", { name: "red", copies: 3 }));
   await must(operator("POST /v1/volumes/{name}/set", { name: "green", copies: 1 }));
   await must(as("admin")("POST /v1/volumes/{name}/set", { name: "red", copies: 2 }));
