@@ -135,6 +135,13 @@ test("writes wait while data move to a new brick, also with a pinned volume", ()
   assert.equal(isSpaceExhausted(cluster.state, 2), true);
   join(cluster);
   assert.equal(isSpaceExhausted(cluster.state, 2), false);
+  // With a pin on every other brick, the new one no longer counts as stranded.
+  for (const pin of [1, 2]) {
+    const volume = { name: `on${pin}`, uuid: uuid(100 + pin), sizeBytes: 2 ** 30, copies: 2 };
+    cluster.ok({ type: "createVolume", ...volume, degradedWrites: true });
+    cluster.ok({ type: "pinVolume", name: volume.name, brick: pin });
+  }
+  assert.equal(isSpaceExhausted(cluster.state, 2), false);
 });
 
 test("a spare holds nothing until a brick is lost, and then takes its place", () => {
