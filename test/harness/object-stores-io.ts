@@ -1,18 +1,15 @@
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { condaFolder } from "../tiers/tiers.ts";
 import { endProcess } from "./end-process-io.ts";
 import { freePort } from "./free-port-io.ts";
 import { succeeds, waitFor } from "./wait-io.ts";
 
-/**
- * SeaweedFS and Garage, real S3-compatible stores. `npm run test:install` gets their programs from
- * conda-forge, and keeps them under .cache/.
- */
+/** SeaweedFS and Garage, real S3-compatible stores. */
 
-const programs = fileURLToPath(new URL("../../.cache/object-stores", import.meta.url));
+const programs = join(condaFolder, "bin");
 export const storeKey = { accessKeyId: `GK${"5e".repeat(12)}`, secretAccessKey: "7a".repeat(32) };
 
 export interface RunningStore {
@@ -21,20 +18,8 @@ export interface RunningStore {
   close(): Promise<void>;
 }
 
-/** The `skip` option of tests that need the stores: false if they are installed, or the reason. */
-export function storesMissing(): string | false {
-  const isInstalled = ["weed", "garage"].every((name) => existsSync(join(programs, "bin", name)));
-  return !isInstalled && "SeaweedFS and Garage are missing: run `npm run test:install`";
-}
-
-export function installStores(): void {
-  mkdirSync(join(programs, ".."), { recursive: true });
-  const args = ["create", "-y", "-q", "-p", programs, "-c", "conda-forge", "seaweedfs", "garage"];
-  execFileSync("micromamba", args, { stdio: "inherit" });
-}
-
 function start(folder: string, name: string, args: readonly string[]): ChildProcess {
-  return spawn(join(programs, "bin", name), args, { cwd: folder, stdio: "ignore" });
+  return spawn(join(programs, name), args, { cwd: folder, stdio: "ignore" });
 }
 
 /** Repeats a step of a store's set-up until the store has started far enough to take it. */
@@ -90,7 +75,7 @@ export async function startGarage(): Promise<RunningStore> {
   writeFileSync(config, `${lines.join("\n")}\n`, { mode: 0o600 });
   const child = start(folder, "garage", ["-c", config, "server"]);
   const run = (...args: string[]) =>
-    execFileSync(join(programs, "bin/garage"), ["-c", config, ...args], {
+    execFileSync(join(programs, "garage"), ["-c", config, ...args], {
       stdio: ["ignore", "pipe", "ignore"],
     }).toString();
   const node = await untilDone(() => run("node", "id", "-q").trim().split("@")[0]!);

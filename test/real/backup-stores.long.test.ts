@@ -16,7 +16,6 @@ import {
   startGarage,
   startSeaweed,
   storeKey,
-  storesMissing,
   untilDone,
 } from "../harness/object-stores-io.ts";
 import { openBackupServerProcess } from "../harness/open-backup-server-io.ts";
@@ -32,7 +31,6 @@ const cluster = new RealCluster({ volumes: ["disk0:64MiB"] });
 const at = (name: string) => join(cluster.folder, name);
 const servers: ChildProcess[] = [];
 const stores = new Map<string, RunningStore>();
-const skip = storesMissing();
 /** The options of `repository create` that locate each repository. */
 const places = new Map<string, readonly string[]>();
 const digests = new Map<string, string>();
@@ -49,7 +47,6 @@ async function openBackupServer(number: number): Promise<void> {
 async function openStores(): Promise<void> {
   for (const number of [1, 2, 3, 4]) await openBackupServer(number);
   places.set("servers", ["--access-tokens", at("tokens.txt")]);
-  if (skip) return;
   stores.set("seaweed", await startSeaweed());
   stores.set("garage", await startGarage());
   const { accessKeyId, secretAccessKey } = storeKey;
@@ -96,13 +93,12 @@ after(async () => {
   for (const store of stores.values()) await store.close();
 });
 
-test("a volume has the same digest in every kind of repository", { skip }, () => {
+test("a volume has the same digest in every kind of repository", () => {
   assert.equal(new Set(digests.values()).size, 1);
 });
 
 for (const name of ["servers", "seaweed", "garage"]) {
-  const options = { skip: name !== "servers" && skip };
-  test(`a new cluster restores the volume from ${name}`, options, async () => {
+  test(`a new cluster restores the volume from ${name}`, async () => {
     const recoveryFile = ["--recovery-file", at(`${name}.txt`)];
     await cluster.endisk("repository", "create", name, ...places.get(name)!, ...recoveryFile);
     const volume = `from-${name}`;
@@ -113,45 +109,41 @@ for (const name of ["servers", "seaweed", "garage"]) {
   });
 }
 
-test(
-  "a locked backup is restored after an intruder has hidden every object",
-  { skip },
-  async () => {
-    const seaweed = stores.get("seaweed")!;
-    const client = new S3Client(s3Place({ address: "s3://locked/end", ...seaweed }), storeKey);
-    const headers = { "x-amz-bucket-object-lock-enabled": "true" };
-    await client.call({ method: "PUT", key: "", headers });
-    const place = places.get("seaweed")!.map((word) => word.replace("//plain/", "//locked/"));
-    const recoveryFile = ["--recovery-file", at("locked.txt")];
-    await cluster.endisk("repository", "create", "locked", ...place, ...recoveryFile);
-    assert.match(await cluster.endisk("repository", "test", "locked"), /could not be deleted/);
-    await cluster.endisk("backup", "create", "from-seaweed", "--to", "locked");
-    const digest = digests.get("seaweed")!;
-    const until = new Date(Date.now() + 3_600_000).toISOString();
-    await cluster.endisk("backup", "lock", digest, "--repository", "locked", "--until", until);
+test("a locked backup is restored after an intruder has hidden every object", async () => {
+  const seaweed = stores.get("seaweed")!;
+  const client = new S3Client(s3Place({ address: "s3://locked/end", ...seaweed }), storeKey);
+  const headers = { "x-amz-bucket-object-lock-enabled": "true" };
+  await client.call({ method: "PUT", key: "", headers });
+  const place = places.get("seaweed")!.map((word) => word.replace("//plain/", "//locked/"));
+  const recoveryFile = ["--recovery-file", at("locked.txt")];
+  await cluster.endisk("repository", "create", "locked", ...place, ...recoveryFile);
+  assert.match(await cluster.endisk("repository", "test", "locked"), /could not be deleted/);
+  await cluster.endisk("backup", "create", "from-seaweed", "--to", "locked");
+  const digest = digests.get("seaweed")!;
+  const until = new Date(Date.now() + 3_600_000).toISOString();
+  await cluster.endisk("backup", "lock", digest, "--repository", "locked", "--until", until);
 
-    const names: string[] = [];
-    for await (const { name } of new S3Store(client).list("")) names.push(name);
-    for (const hiding of [
-      { method: "DELETE" },
-      { method: "PUT", body: [Buffer.from("pay")] },
-    ] as const) {
-      for (const name of names) await client.call({ ...hiding, key: name });
-      const image = at(`after-${hiding.method}.img`);
-      await run(endiskPath, "backup", "restore", digest, ...recoveryFile, "--to", image);
-      await run("cmp", at("written.img"), image);
-    }
+  const names: string[] = [];
+  for await (const { name } of new S3Store(client).list("")) names.push(name);
+  for (const hiding of [
+    { method: "DELETE" },
+    { method: "PUT", body: [Buffer.from("pay")] },
+  ] as const) {
+    for (const name of names) await client.call({ ...hiding, key: name });
+    const image = at(`after-${hiding.method}.img`);
+    await run(endiskPath, "backup", "restore", digest, ...recoveryFile, "--to", image);
+    await run("cmp", at("written.img"), image);
+  }
 
-    const body = [Buffer.alloc(objectBytesMax + 1)];
-    for (const key of names.filter((name) => /^(backups\/|repository.json)/.test(name))) {
-      await client.call({ method: "PUT", key, body });
-    }
-    await run(endiskPath, "backup", "restore", digest, ...recoveryFile, "--to", at("huge.img"));
-    await run("cmp", at("written.img"), at("huge.img"));
-  },
-);
+  const body = [Buffer.alloc(objectBytesMax + 1)];
+  for (const key of names.filter((name) => /^(backups\/|repository.json)/.test(name))) {
+    await client.call({ method: "PUT", key, body });
+  }
+  await run(endiskPath, "backup", "restore", digest, ...recoveryFile, "--to", at("huge.img"));
+  await run("cmp", at("written.img"), at("huge.img"));
+});
 
-test("restore.py restores a volume from a copy of the bucket, without END", { skip }, async () => {
+test("restore.py restores a volume from a copy of the bucket, without END", async () => {
   const store = new S3Store(clientOf("garage"));
   for await (const { name } of store.list("")) {
     mkdirSync(dirname(at(`bucket/${name}`)), { recursive: true });

@@ -8,7 +8,6 @@ import {
   startGarage,
   startSeaweed,
   storeKey,
-  storesMissing,
   untilDone,
 } from "../harness/object-stores-io.ts";
 
@@ -20,7 +19,7 @@ function clientFor(store: RunningStore, bucket: string, credentials: S3Credentia
 }
 
 function examineReal(name: string, startStore: () => Promise<RunningStore>, buckets: Buckets) {
-  describe(name, { skip: storesMissing() }, () => {
+  describe(name, () => {
     let store: RunningStore;
     before(async () => {
       store = await startStore();

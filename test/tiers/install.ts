@@ -1,6 +1,5 @@
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
-import { installStores, storesMissing } from "../harness/object-stores-io.ts";
 import { condaFolder, missingCondaPackages, missingPackages, tiersNamed } from "./tiers.ts";
 
 /** `npm run test:install [-- TIER...]` installs any missing programs that the tests need. */
@@ -29,10 +28,6 @@ try {
     const verb = existsSync(condaFolder) ? "install" : "create";
     const args = [verb, "-y", "-q", "-p", condaFolder, "-c", "conda-forge", ...condaPackages];
     execFileSync("micromamba", args, { stdio: "inherit" });
-  }
-  if (chosen.some(({ name }) => ["real", "long", "kubernetes"].includes(name)) && storesMissing()) {
-    console.log("installing with micromamba: seaweedfs garage");
-    installStores();
   }
 } catch (error) {
   console.error(`test:install: ${(error as Error).message}`);

@@ -86,6 +86,8 @@ const longUnitTests = [
 /** Scenarios of the simulator that take only seconds. */
 const quickScenarios = ["test/sim/rules/{acknowledge,attachment,lease,log,recovery}.test.ts"];
 
+const objectStores = { seaweedfs: "4.18", garage: "2.2.0" };
+
 const gateTiers: readonly Tier[] = [
   {
     name: "quick",
@@ -130,6 +132,7 @@ const gateTiers: readonly Tier[] = [
       zstd: "/usr/bin/zstd",
       "nginx-light": "/usr/sbin/nginx",
     },
+    condaPackages: objectStores,
   },
   {
     name: "kernel",
@@ -167,6 +170,7 @@ export const tiers: readonly Tier[] = [
     seeds: releaseSeeds,
     isOnRequest: true,
     packages: gatePackages,
+    condaPackages: objectStores,
   },
   {
     name: "search",
@@ -236,6 +240,7 @@ export const tiers: readonly Tier[] = [
       "qemu-system-x86": "/usr/bin/qemu-system-x86_64",
     },
     condaPackages: {
+      ...objectStores,
       etcd: "3.4.16",
       "kubernetes-server": "1.34.3",
       "kubernetes-node": "1.34.3",
