@@ -296,6 +296,8 @@ async function freezeWithQueuedWrites(blocks: readonly number[], text: string): 
 
 async function thawWithoutCleaners(): Promise<void> {
   first.thaw();
+  // An ARP request from the time of the freeze may still fail, and with it a new connection.
+  await until("the node to answer", waitMsMax, () => first.sh("true"));
   await first.sh(routesScript("delete"));
 }
 
