@@ -73,6 +73,8 @@ class TogetherRun {
   readonly #operator: Operator;
   readonly #say: (line: string) => void;
   #mayRefuseUntilMs = 0;
+  /** Whether the requests have at some time needed another brick, and none has been added since. */
+  #isBrickOwed = false;
 
   constructor(sites: TwoSites, seed: number, onLog: ((line: string) => void) | null) {
     this.#sites = sites;
@@ -134,6 +136,7 @@ class TogetherRun {
       if (await this.#operator.use(feature)) this.#count(feature);
       await cluster.run((2 * requestsMs * prng.unit()) / requestCount);
       this.releases.checkOwners();
+      this.#isBrickOwed ||= neededShare(cluster) >= warningShare;
     }
     faults.end();
     await cluster.until(() => !faults.isInFlight);
@@ -158,7 +161,11 @@ class TogetherRun {
           kind === "code" && waitsFor?.startsWith(`brick ${pin} is nearly full`),
       ),
     );
-    if (this.#isTooFull() || isCodeBlocked) await this.#addBrick();
+    // A cheaper code cannot always take back what earlier requests have filled: it needs space too.
+    const isCodeTooLate =
+      this.#isBrickOwed &&
+      jobs.some(({ kind, waitsFor }) => kind === "code" && waitsFor?.includes("add a brick"));
+    if (this.#isTooFull() || isCodeBlocked || isCodeTooLate) await this.#addBrick();
   }
 
   #isTooFull(): boolean {
@@ -171,6 +178,7 @@ class TogetherRun {
     const { cluster } = this.#sites.bern;
     this.#say(`a brick is added at ${Math.round(100 * neededShare(cluster))} %`);
     await cluster.join();
+    this.#isBrickOwed = false;
     this.#count("added");
   }
 
