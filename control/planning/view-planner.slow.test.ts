@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { isReachable, replicasOf } from "../../brick/cluster/cluster-state.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
 import {
   emptyModel,
@@ -12,6 +13,7 @@ import {
   writeAll,
 } from "./testing/planner-model.ts";
 import { handoversMax, planViews, replicasAfterRecovery } from "./view-planner.ts";
+import { takesReplicas } from "./view-roles.ts";
 
 test("a new cluster spreads replicas and primaries over its bricks", () => {
   const cluster = model(4, 32);
@@ -142,6 +144,44 @@ test("a view is under-replicated only if the cluster state shows too few bricks 
   for (const { primary, members, candidates } of cluster.state.shards) {
     if (primary === 1) assert.deepEqual([members, candidates], [[1], []]);
   }
+});
+
+test("a new view is on one machine only if the cluster state shows no other one up", () => {
+  const heardSets = fc.array(fc.subarray([1, 2, 3, 4, 5]), { minLength: 1, maxLength: 8 });
+  const layouts = fc.constantFrom("aab", "aabb", "abbc", "aaabb", "aabbc");
+  const events = fc.array(event, { minLength: 10, maxLength: 120, size: "max" });
+  const staysApart = (
+    layout: string,
+    events: Parameters<typeof happen>[1][],
+    heard: number[][],
+  ) => {
+    const cluster = model(layout.length, 4);
+    const machinesOf = (bricks: number[]) => new Set(bricks.map((brick) => layout[brick - 1])).size;
+    const bricks = Object.values(cluster.state.bricks).map((brick) => {
+      const id = layout[brick.number - 1]!.repeat(32);
+      return [brick.number, { ...brick, machine: { id, name: id, kernel: id } }];
+    });
+    cluster.state = { ...cluster.state, bricks: Object.fromEntries(bricks) };
+    cluster.settle();
+    for (const [at, next] of events.entries()) {
+      if (next.kind !== "plan") {
+        happen(cluster, next);
+        continue;
+      }
+      const { state } = cluster;
+      const open = Object.values(state.bricks).flatMap((brick) =>
+        isReachable(brick) && takesReplicas(state, brick.number) ? brick.number : [],
+      );
+      const input = { ...cluster.input(), heard: new Set(heard[at % heard.length]) };
+      for (const change of planViews(state, input)) {
+        if (change.type === "changeView" && machinesOf(open) > 1) {
+          assert.ok(machinesOf(replicasOf(change)) > 1, JSON.stringify(change));
+        }
+        cluster.carryOut(change);
+      }
+    }
+  };
+  fc.assert(fc.property(layouts, events, heardSets, staysApart), { numRuns: 300 });
 });
 
 test("a recovered shard gets a new replica at once, even if its old ones are unreachable", () => {

@@ -297,6 +297,10 @@ function desiredReplicas(
   }
   if (isFullyReplicated(shard, wanted) && sameReplicas(shard, desired))
     addReplica(planning, desired, ideal, report);
+  if (!sameReplicas(shard, desired)) {
+    const apart = replicasApart(planning, number, replicasOf(desired), order);
+    desired.candidates = sorted([...desired.candidates, ...apart]);
+  }
   return desired;
 }
 
@@ -369,33 +373,63 @@ function chooseCandidates(
   const { state } = planning;
   const wanted = planning.wantedOf(number);
   const chosen = [...candidates];
-  const fits = (brick: BrickNumber): boolean =>
-    !staying.includes(brick) &&
-    !chosen.includes(brick) &&
-    !planning.leaving.has(brick) &&
-    isReachable(brickOf(state, brick)) &&
-    !isDraining(state, brick) &&
-    staying.length + chosen.length < replicasMax - 1;
+  const fits = (brick: BrickNumber) => mayAdd(planning, [...staying, ...chosen], brick);
   for (const brick of chainBricks(state.shards[number]!)) {
     if (mayJoin(planning, brick) && fits(brick)) chosen.push(brick);
   }
+  chosen.push(...replicasApart(planning, number, [...staying, ...chosen], order));
   // Prefer bricks with space, then full ones, then those without a recent keepalive. The last must
   // be included, because a view may be under-replicated only if bricks are marked down. Writes then
   // wait until such a brick responds or is marked down.
   const heard = order.filter((brick) => mayJoin(planning, brick));
-  const spacious = heard.filter((brick) => takesReplicas(state, brick));
-  spacious.sort((a, b) => Number(isStopping(state, a)) - Number(isStopping(state, b)));
-  // Add an extra replica if needed, so that this view's writes survive a failure domain's loss.
-  for (;;) {
-    const [apart] = inOtherDomains(state, [...staying, ...chosen], wanted, spacious.filter(fits));
-    if (apart === undefined) break;
-    chosen.push(apart);
-  }
-  for (const brick of [...spacious, ...heard, ...order]) {
+  for (const brick of [...spaciousBricks(planning, order), ...heard, ...order]) {
     if (staying.length + chosen.length >= wanted) break;
     if (fits(brick)) chosen.push(brick);
   }
   return sorted(chosen);
+}
+
+/**
+ * The further replicas that a new view needs, so that its writes survive a failure domain's loss.
+ * As a last resort they wait for a brick without a recent keepalive, until it is marked down.
+ */
+function replicasApart(
+  planning: Planning,
+  number: number,
+  replicas: readonly BrickNumber[],
+  order: readonly BrickNumber[],
+): BrickNumber[] {
+  const { state, wantedOf } = planning;
+  const unheard = order.filter((brick) => !mayJoin(planning, brick));
+  const able = [...spaciousBricks(planning, order), ...unheard];
+  const all = [...replicas];
+  for (;;) {
+    const open = able.filter((it) => mayAdd(planning, all, it) && takesReplicas(state, it));
+    const [apart] = inOtherDomains(state, all, wantedOf(number), open);
+    if (apart === undefined) return all.slice(replicas.length);
+    all.push(apart);
+  }
+}
+
+/** The bricks that can take a replica at once, in this order. Those that are stopping come last. */
+function spaciousBricks(planning: Planning, order: readonly BrickNumber[]): BrickNumber[] {
+  const stops = (brick: BrickNumber) => Number(isStopping(planning.state, brick));
+  return order.filter((brick) => mayGrow(planning, brick)).sort((a, b) => stops(a) - stops(b));
+}
+
+/** Whether the cluster state allows a replica on this brick, besides these. */
+function mayAdd(
+  { state, leaving }: Planning,
+  replicas: readonly BrickNumber[],
+  brick: BrickNumber,
+): boolean {
+  return (
+    !replicas.includes(brick) &&
+    !leaving.has(brick) &&
+    isReachable(brickOf(state, brick)) &&
+    !isDraining(state, brick) &&
+    replicas.length < replicasMax - 1
+  );
 }
 
 /** Adds a replica on a preferred brick to a fully replicated shard, a few shards at a time. */

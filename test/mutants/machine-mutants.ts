@@ -135,8 +135,8 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "machines: any brick may stand in",
       file: "control/planning/view-planner.ts",
-      text: "if (apart === undefined) break;",
-      instead: "if (apart !== 0) break;",
+      text: "if (apart === undefined) return",
+      instead: "if (apart !== 0) return",
       scenario: "a temporary map replica is not placed on the machine of the surviving replica",
     },
     {
@@ -265,6 +265,22 @@ export const machineMutants: readonly Mutant[] = [
       text: "!stays(state, number)",
       instead: "!number",
       scenario: "rebalancing ends when its brick is drained or lost, but not while it is down",
+    },
+  ]),
+  ...inFile("control/planning/view-planner.slow.test.ts", [
+    {
+      name: "machines: a view leaves out a machine that the leader has not heard yet",
+      file: "control/planning/view-planner.ts",
+      text: ", ...unheard]",
+      instead: "]",
+      scenario: "a new view is on one machine only if the cluster state shows no other one up",
+    },
+    {
+      name: "machines: a view with enough members may be on one machine",
+      file: "control/planning/view-planner.ts",
+      text: "[...desired.candidates, ...apart]",
+      instead: "desired.candidates",
+      scenario: "a new view is on one machine only if the cluster state shows no other one up",
     },
   ]),
   ...inFile("test/sim/upkeep/repair.test.ts", [

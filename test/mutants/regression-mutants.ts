@@ -53,8 +53,8 @@ export const regressionMutants: Mutant[] = [
   {
     name: "regression: a view leaves out a brick that the leader has not heard yet",
     file: "control/planning/view-planner.ts",
-    text: "[...spacious, ...heard, ...order]",
-    instead: "[...spacious, ...heard]",
+    text: "...heard, ...order]",
+    instead: "...heard]",
     caughtBy: ["control/planning/view-planner.slow.test.ts"],
     scenario: "a view is under-replicated only if the cluster state shows too few bricks up",
   },
