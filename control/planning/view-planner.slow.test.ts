@@ -146,7 +146,7 @@ test("a view is under-replicated only if the cluster state shows too few bricks 
   }
 });
 
-test("a new view is on one machine only if the cluster state shows no other one up", () => {
+test("a shard falls back to one machine only if the cluster state shows no other one up", () => {
   const heardSets = fc.array(fc.subarray([1, 2, 3, 4, 5]), { minLength: 1, maxLength: 8 });
   const layouts = fc.constantFrom("aab", "aabb", "abbc", "aaabb", "aabbc");
   const events = fc.array(event, { minLength: 10, maxLength: 120, size: "max" });
@@ -174,7 +174,9 @@ test("a new view is on one machine only if the cluster state shows no other one 
       );
       const input = { ...cluster.input(), heard: new Set(heard[at % heard.length]) };
       for (const change of planViews(state, input)) {
-        if (change.type === "changeView" && machinesOf(open) > 1) {
+        // Shards that are on one machine already leave it a few at a time.
+        const wasApart = machinesOf(replicasOf(state.shards[change.shard]!)) > 1;
+        if (change.type === "changeView" && wasApart && machinesOf(open) > 1) {
           assert.ok(machinesOf(replicasOf(change)) > 1, JSON.stringify(change));
         }
         cluster.carryOut(change);

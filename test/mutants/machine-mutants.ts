@@ -273,14 +273,14 @@ export const machineMutants: readonly Mutant[] = [
       file: "control/planning/view-planner.ts",
       text: ", ...unheard]",
       instead: "]",
-      scenario: "a new view is on one machine only if the cluster state shows no other one up",
+      scenario: "a shard falls back to one machine only if the cluster state shows no other one up",
     },
     {
       name: "machines: a view with enough members may be on one machine",
       file: "control/planning/view-planner.ts",
       text: "[...desired.candidates, ...apart]",
       instead: "desired.candidates",
-      scenario: "a new view is on one machine only if the cluster state shows no other one up",
+      scenario: "a shard falls back to one machine only if the cluster state shows no other one up",
     },
   ]),
   ...inFile("test/sim/upkeep/repair.test.ts", [
