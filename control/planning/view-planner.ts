@@ -9,7 +9,6 @@ import {
 import {
   areTogether,
   domainsOf,
-  inOtherDomains,
   spreadOverDomains,
 } from "../../brick/cluster/placement/failure-domain.ts";
 import { isOutOfSpace } from "../../brick/cluster/placement/full-bricks.ts";
@@ -22,11 +21,11 @@ import {
   chainBricks,
   isDamaged,
   liveMembers,
-  replicasMax,
   replicasNow,
 } from "../state/shards/shard-commands.ts";
 import { shardOrders } from "./balanced-orders.ts";
 import { LeadCounts } from "./lead-counts.ts";
+import { mayAdd, mayGrow, mayJoin, replicasApart, spaciousBricks } from "./new-replicas.ts";
 import { ReplicaBalancer } from "./replica-balancer.ts";
 import { ShardGateways, sourcesOf } from "./shard-gateways.ts";
 import {
@@ -37,7 +36,6 @@ import {
   isStopping,
   leavingBricks,
   primaryMayLead,
-  takesReplicas,
 } from "./view-roles.ts";
 
 /**
@@ -389,49 +387,6 @@ function chooseCandidates(
   return sorted(chosen);
 }
 
-/**
- * The further replicas that a new view needs, so that its writes survive a failure domain's loss.
- * As a last resort they wait for a brick without a recent keepalive, until it is marked down.
- */
-function replicasApart(
-  planning: Planning,
-  number: number,
-  replicas: readonly BrickNumber[],
-  order: readonly BrickNumber[],
-): BrickNumber[] {
-  const { state, wantedOf } = planning;
-  const unheard = order.filter((brick) => !mayJoin(planning, brick));
-  const able = [...spaciousBricks(planning, order), ...unheard];
-  const all = [...replicas];
-  for (;;) {
-    const open = able.filter((it) => mayAdd(planning, all, it) && takesReplicas(state, it));
-    const [apart] = inOtherDomains(state, all, wantedOf(number), open);
-    if (apart === undefined) return all.slice(replicas.length);
-    all.push(apart);
-  }
-}
-
-/** The bricks that can take a replica at once, in this order. Those that are stopping come last. */
-function spaciousBricks(planning: Planning, order: readonly BrickNumber[]): BrickNumber[] {
-  const stops = (brick: BrickNumber) => Number(isStopping(planning.state, brick));
-  return order.filter((brick) => mayGrow(planning, brick)).sort((a, b) => stops(a) - stops(b));
-}
-
-/** Whether the cluster state allows a replica on this brick, besides these. */
-function mayAdd(
-  { state, leaving }: Planning,
-  replicas: readonly BrickNumber[],
-  brick: BrickNumber,
-): boolean {
-  return (
-    !replicas.includes(brick) &&
-    !leaving.has(brick) &&
-    isReachable(brickOf(state, brick)) &&
-    !isDraining(state, brick) &&
-    replicas.length < replicasMax - 1
-  );
-}
-
 /** Adds a replica on a preferred brick to a fully replicated shard, a few shards at a time. */
 function addReplica(
   planning: Planning,
@@ -606,15 +561,6 @@ function choosePrimary(
     leaders[0];
   assert(next !== undefined);
   return next;
-}
-
-/** Whether the brick may join a view: it is reachable and has sent this leader a keepalive. */
-function mayJoin({ state, input }: Planning, number: BrickNumber): boolean {
-  return isReachable(brickOf(state, number)) && input.heard.has(number);
-}
-
-function mayGrow(planning: Planning, number: BrickNumber): boolean {
-  return mayJoin(planning, number) && takesReplicas(planning.state, number);
 }
 
 function reportOf(input: PlanInput, number: number, shard: ShardRecord): ShardReport {

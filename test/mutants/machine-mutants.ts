@@ -134,7 +134,7 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "machines: any brick may stand in",
-      file: "control/planning/view-planner.ts",
+      file: "control/planning/new-replicas.ts",
       text: "if (apart === undefined) return",
       instead: "if (apart !== 0) return",
       scenario: "a temporary map replica is not placed on the machine of the surviving replica",
@@ -270,7 +270,7 @@ export const machineMutants: readonly Mutant[] = [
   ...inFile("control/planning/view-planner.slow.test.ts", [
     {
       name: "machines: a view leaves out a machine that the leader has not heard yet",
-      file: "control/planning/view-planner.ts",
+      file: "control/planning/new-replicas.ts",
       text: ", ...unheard]",
       instead: "]",
       scenario: "a shard falls back to one machine only if the cluster state shows no other one up",
