@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Command } from "commander";
-import { largeNursery, preload } from "../tiers/jobs.ts";
+import { nodeFor, preload } from "../tiers/jobs.ts";
 import { Findings } from "./findings.ts";
 import { literally, type Mutant, mutate } from "./mutant.ts";
 import { mutants } from "./mutants.ts";
@@ -136,18 +136,14 @@ function runTests(
   const areSeveral = caughtBy.length > 1 && caughtBy.every((name) => name.endsWith(".test.ts"));
   const runner = areSeveral ? ["--test", "--test-concurrency=1"] : [];
   const which = scenarios.map((name) => `--test-name-pattern=^${literally(name)}$`);
-  const run = spawnSync(
-    process.execPath,
-    [preload, largeNursery, ...runner, ...which, ...caughtBy],
-    {
-      cwd: folder,
-      env: { ...process.env, ENDISK_TEST_SIZE: size, PROPERTY_SEED: undefined },
-      timeout: limitMs,
-      killSignal: "SIGKILL",
-      encoding: "utf8",
-      maxBuffer: 64 * 1024 * 1024,
-    },
-  );
+  const run = spawnSync(nodeFor(caughtBy[0]!), [preload, ...runner, ...which, ...caughtBy], {
+    cwd: folder,
+    env: { ...process.env, ENDISK_TEST_SIZE: size, PROPERTY_SEED: undefined },
+    timeout: limitMs,
+    killSignal: "SIGKILL",
+    encoding: "utf8",
+    maxBuffer: 64 * 1024 * 1024,
+  });
   const output = `${run.stdout}\n${run.stderr}`.split("\n").slice(-40).join("\n");
   return { passed: run.status === 0, output };
 }

@@ -22,8 +22,7 @@ export interface Job {
 
 const node = process.execPath;
 export const preload = "--import=./test/tiers/preload.js";
-/** A larger V8 young generation: the simulator allocates many short-lived objects. */
-export const largeNursery = "--max-semi-space-size=64";
+const simMain = "test/sim/main.ts";
 /** Half of the mutants can take over an hour. */
 const scriptMinutesMax = 240;
 
@@ -43,7 +42,7 @@ export function tierJobs(tier: Tier, paths: readonly string[]): Job[] {
   const parallel = filesOf(tier.parallel, tier.except).filter(isChosen).map(parallelJob);
   const serial = filesOf(tier.serial, tier.except).filter(isChosen).map(serialJob);
   const checks = tier.name === "quick" && paths.length === 0 ? typesAndLint : [];
-  const seeds = isChosen("test/sim/main.ts") ? (tier.seeds ?? []).map(seedJob) : [];
+  const seeds = isChosen(simMain) ? (tier.seeds ?? []).map(seedJob) : [];
   const scripts = paths.length === 0 ? (tier.scripts ?? []).map(scriptJob) : [];
   const obstacle = obstacleTo(tier);
   return [...folders, ...seeds, ...scripts, ...shared, ...checks, ...parallel, ...serial].map(
@@ -71,6 +70,11 @@ export function checkJobs(): Job[] {
   return [...sharedJobs(files), ...typesAndLint].map((job) => ({ ...job, tier: "check" }));
 }
 
+/** The Node.js that runs a test file or folder, if it is started in the repository's root. */
+export function nodeFor(path: string): string {
+  return `${path}/`.startsWith("test/sim/") ? "test/sim/node" : node;
+}
+
 function typesJob(name: string, project: string, cacheName: string) {
   const cache = ["--incremental", "--tsBuildInfoFile", `.cache/${cacheName}.tsbuildinfo`];
   return { name, command: [node, "node_modules/typescript/bin/tsc", "-p", project, ...cache] };
@@ -92,14 +96,13 @@ function sharedJobs(files: readonly string[]) {
 function folderJobs(files: readonly string[]) {
   return [...Map.groupBy(files, (file) => dirname(file))].map(([folder, ofFolder]) => ({
     name: folder,
-    command: [node, preload, largeNursery, "--test", "--test-isolation=none", ...ofFolder],
+    command: [nodeFor(folder), preload, "--test", "--test-isolation=none", ...ofFolder],
     hasTests: true,
   }));
 }
 
 function parallelJob(file: string) {
-  const flags = file.startsWith("test/sim/") ? [preload, largeNursery] : [preload];
-  return { name: file, command: [node, ...flags, file], hasTests: true };
+  return { name: file, command: [nodeFor(file), preload, file], hasTests: true };
 }
 
 function serialJob(file: string) {
@@ -115,6 +118,6 @@ function seedJob(run: SimRun) {
   const options = simOptions(run);
   return {
     name: `npm run sim -- ${options.join(" ")}`,
-    command: [node, preload, largeNursery, "test/sim/main.ts", ...options],
+    command: [nodeFor(simMain), preload, simMain, ...options],
   };
 }
