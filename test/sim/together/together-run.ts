@@ -136,7 +136,7 @@ class TogetherRun {
       if (await this.#operator.use(feature)) this.#count(feature);
       await cluster.run((2 * requestsMs * prng.unit()) / requestCount);
       this.releases.checkOwners();
-      this.#isBrickOwed ||= neededShare(cluster) >= warningShare;
+      if (cluster.nodes.size > 0) this.#isBrickOwed ||= neededShare(cluster) >= warningShare;
     }
     faults.end();
     await cluster.until(() => !faults.isInFlight);
