@@ -118,9 +118,23 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: any pinned copy keeps data from moving to the last brick with space",
       file: "brick/cluster/placement/fair-share.ts",
-      text: "sharing.length < copies",
-      instead: "volumes.some(({ pin }) => pin !== undefined)",
+      text: "withSpace.length >= copies",
+      instead: "withSpace.length >= copies || volumes.some(({ pin }) => pin !== undefined)",
       scenario: "a pinned copy does not keep data from moving to the last brick with space",
+    },
+    {
+      name: "space: nothing moves between the bricks of a large machine",
+      file: "brick/cluster/placement/fair-share.ts",
+      text: " || domain.some(({ full }) => full)",
+      instead: "",
+      scenario: "data move from a full brick to the last one with space on the same machine",
+    },
+    {
+      name: "space: nothing moves to a large brick that has missed writes",
+      file: "brick/cluster/placement/fair-share.ts",
+      text: "usedBytesOf(domain) <",
+      instead: "brick.capacityBytes <",
+      scenario: "data move to the last brick with space, also if it is larger than all others",
     },
     {
       name: "space: hosts wait for a rebalancing that has nothing left to move",
@@ -146,6 +160,13 @@ export const spaceMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("control/state/bricks/growth.test.ts", [
+    {
+      name: "space: hosts wait for a pass onto a brick that has a copy of everything",
+      file: "brick/cluster/placement/fair-share.ts",
+      text: "(lacksData ||",
+      instead: "(true ||",
+      scenario: "writes do not wait for a rebalancing that is off, or has nothing to move",
+    },
     {
       name: "space: writes are refused while data move to a new brick",
       file: "brick/cluster/placement/full-bricks.ts",

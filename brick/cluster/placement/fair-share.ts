@@ -9,7 +9,7 @@ import {
   widenedVolumes,
 } from "../cluster-state.ts";
 import { domainsFor } from "./failure-domain.ts";
-import { isLargeDomain, isLasting, isOpenForUpkeep } from "./placement.ts";
+import { isLasting, isOpenForUpkeep } from "./placement.ts";
 
 /** Rebalancing stops once a brick's used fraction is within this of the others' average. */
 const balancedShare = 1 / 20;
@@ -28,8 +28,8 @@ export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
 
 /**
  * The bricks whose free space new data cannot use, because the other copies have nowhere to go.
- * Rebalancing onto them frees space on the full bricks. Hosts wait for that, so a brick counts only
- * if it can reach its share: pins, a rebuild, or the size of its failure domain may prevent it.
+ * Rebalancing onto them frees space on the full bricks. Hosts wait for that, until a pass has found
+ * nothing more to move (`isAllMoved`).
  */
 export function strandedBricks(state: ClusterState): BrickRecord[] {
   const all = Object.values(state.bricks);
@@ -42,14 +42,19 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
   const withSpace = lasting.filter(({ full }) => !full);
   if (withSpace.length >= copies) return [];
   const of = domainsFor(state, copies);
-  const pins = new Set(volumes.map(({ pin }) => pin));
+  const copiesMin = volumes.reduce((fewest, volume) => Math.min(fewest, volume.copies), copies);
+  const oneCopyBytes = usedBytesOf(lasting) / copiesMin;
   return withSpace.filter((brick) => {
-    // A brick with a pinned copy may give nothing away, and keeps that volume off its neighbours.
-    const sharing = lasting.filter((other) => other === brick || !pins.has(other.number));
+    // A large failure domain has space left even with a copy of everything. Only its own full
+    // bricks can then give data away, and without one hosts would wait for a whole pass in vain.
     const domain = lasting.filter(({ number }) => of(number) === of(brick.number));
-    if (sharing.length < copies || domain.some((other) => !sharing.includes(other))) return false;
-    return isBelowShare(state, brick) && !isLargeDomain(domain, sharing, copies);
+    const lacksData = usedBytesOf(domain) < (1 - balancedShare) * oneCopyBytes;
+    return isBelowShare(state, brick) && (lacksData || domain.some(({ full }) => full));
   });
+}
+
+function usedBytesOf(bricks: readonly BrickRecord[]): number {
+  return bricks.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
 }
 
 /** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */

@@ -260,7 +260,7 @@ function isAheadInLargeDomain(state: ClusterState, brick: BrickRecord, copies: n
 }
 
 /** Whether a failure domain has more capacity than one copy of all data can fill. */
-export function isLargeDomain(domain: BrickRecord[], all: BrickRecord[], copies: number): boolean {
+function isLargeDomain(domain: BrickRecord[], all: BrickRecord[], copies: number): boolean {
   const sumOf = (bricks: BrickRecord[]) => bricks.map(capacityBytes).reduce((a, b) => a + b, 0);
   return copies * sumOf(domain) > sumOf(all);
 }

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
+import { strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
 import { isSpaceExhausted } from "../../../brick/cluster/placement/full-bricks.ts";
 import { repairPlacement } from "../../../brick/cluster/placement/placement.ts";
 import type { Command } from "../commands.ts";
@@ -101,8 +102,10 @@ test("the last brick with space is rebalanced before writes are refused", () => 
   assert.equal(isSpaceExhausted(cluster.state, 2), true);
 });
 
-test("writes do not wait for a rebalancing that could never end", () => {
-  const { capacityBytes, usedBytes } = brick(unevenCluster(), 3);
+test("writes do not wait for a rebalancing that is off, or has nothing to move", () => {
+  const { capacityBytes, usedBytes: fullBytes } = brick(unevenCluster(), 1);
+  // A large brick with a copy of everything.
+  const usedBytes = 2 * fullBytes;
   const large = { capacityBytes: 3 * capacityBytes, usedBytes, full: false, health: noHealth };
   const obstacles: Command[] = [
     { type: "setRebalance", mode: "off" },
@@ -116,7 +119,7 @@ test("writes do not wait for a rebalancing that could never end", () => {
   }
 });
 
-test("pinned copies prevent rebalancing only if too few bricks are without one", () => {
+test("pinned copies do not prevent rebalancing, because other data may move", () => {
   const cluster = unevenCluster();
   for (const pin of [3, 1]) {
     cluster.ok({ type: "pinVolume", name: "red", brick: pin });
@@ -125,7 +128,7 @@ test("pinned copies prevent rebalancing only if too few bricks are without one",
   const volume = { name: "blue", uuid: uuid(101), sizeBytes: 2 ** 30, copies: 2 };
   cluster.ok({ type: "createVolume", ...volume, degradedWrites: true });
   cluster.ok({ type: "pinVolume", name: "blue", brick: 2 });
-  assert.equal(isSpaceExhausted(cluster.state, 2), true);
+  assert.equal(isSpaceExhausted(cluster.state, 2), false);
 });
 
 test("writes wait while data move to a new brick, also with a pinned volume", () => {
@@ -135,12 +138,9 @@ test("writes wait while data move to a new brick, also with a pinned volume", ()
   assert.equal(isSpaceExhausted(cluster.state, 2), true);
   join(cluster);
   assert.equal(isSpaceExhausted(cluster.state, 2), false);
-  // With a pin on every other brick, the new one no longer counts as stranded.
-  for (const pin of [1, 2]) {
-    const volume = { name: `on${pin}`, uuid: uuid(100 + pin), sizeBytes: 2 ** 30, copies: 2 };
-    cluster.ok({ type: "createVolume", ...volume, degradedWrites: true });
-    cluster.ok({ type: "pinVolume", name: volume.name, brick: pin });
-  }
+  // While a volume gets more copies, the new brick no longer counts as stranded.
+  cluster.ok({ type: "protectVolume", name: "red", copies: 3 });
+  assert.deepEqual(strandedBricks(cluster.state), []);
   assert.equal(isSpaceExhausted(cluster.state, 2), false);
 });
 

@@ -4,7 +4,7 @@ import { MiB } from "../../../brick/sizes.ts";
 import { Ballast, blockBytes } from "../engine/ballast.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 
-const capacityBytes = 64 * MiB;
+export const capacityBytes = 64 * MiB;
 const volumeBytes = 192 * MiB;
 const queueDepth = 16;
 const limitMs = 3_600_000;

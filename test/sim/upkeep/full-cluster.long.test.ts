@@ -6,8 +6,8 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { isGarbageUncounted } from "../../../control/state/bricks/free-space.ts";
 import { Ballast, blockBytes } from "../engine/ballast.ts";
-import { SimCluster, volumeName } from "../sim-cluster.ts";
-import { type FillingHost, startSmall } from "../testing/filling-host.ts";
+import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
+import { capacityBytes, type FillingHost, startSmall } from "../testing/filling-host.ts";
 
 /** A cluster that is full of live data, and the ways to free space in it. */
 
@@ -195,9 +195,12 @@ test("if only a brick that is down has free space, writes wait for it instead of
 });
 
 /** Fills bricks 1 and 2 while brick 3 is down, and then the whole cluster. */
-async function fillUnevenly(pin: number | null): Promise<SimCluster> {
-  const { cluster, host } = await startSmall();
-  if (pin !== null) await cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
+async function fillUnevenly(pins: number[], options?: SimClusterOptions): Promise<SimCluster> {
+  const { cluster, host } = await startSmall(options);
+  for (const [at, brick] of pins.entries()) {
+    const { name } = at === 0 ? host : await cluster.volume(`on${brick}`);
+    await cluster.submit({ type: "pinVolume", name, brick });
+  }
   await host.append(host.blocksFor(0.3));
   cluster.crash(3);
   const count = host.blocksFor(0.48);
@@ -213,11 +216,19 @@ async function fillUnevenly(pin: number | null): Promise<SimCluster> {
 }
 
 test("if two bricks filled up while the third was down, data move there to make space", async () => {
-  assert.ok((await fillUnevenly(null)).copiedBytes > 0);
+  assert.ok((await fillUnevenly([])).copiedBytes > 0);
 });
 
 test("a pinned copy does not keep data from moving to the last brick with space", async () => {
-  for (const pin of [1, 3]) await fillUnevenly(pin);
+  for (const pins of [[1], [3], [3, 1, 2]]) await fillUnevenly(pins);
+});
+
+test("data move from a full brick to the last one with space on the same machine", async () => {
+  await fillUnevenly([], { machines: ["m1", "m2", "m2"] });
+});
+
+test("data move to the last brick with space, also if it is larger than all others", async () => {
+  await fillUnevenly([], { capacitiesBytes: [1, 1, 2.5].map((size) => size * capacityBytes) });
 });
 
 test("writes are refused once nothing more can move, and go on when the pin ends", async () => {
