@@ -279,7 +279,14 @@ export function findCommand(cdb: Buffer): CommandRow | undefined | null {
   return rows.find(({ serviceAction }) => serviceAction === wanted) ?? null;
 }
 
-/** The opcode's label in metrics: the name of the first command with that opcode. */
+/** SPC-4's names of the opcodes that unrelated commands share. */
+const sharedOpcodes = new Map([
+  [0x9e, "SERVICE ACTION IN(16)"],
+  [0xa3, "MAINTENANCE IN"],
+]);
+
+/** The opcode's label in metrics. It covers all of the opcode's service actions. */
 export function commandName(opcode: number): string {
-  return byOpcode[opcode]?.[0]?.name ?? `0x${opcode.toString(16).padStart(2, "0")}`;
+  const name = sharedOpcodes.get(opcode) ?? byOpcode[opcode]?.[0]?.name.split(",")[0];
+  return name ?? `0x${opcode.toString(16).padStart(2, "0")}`;
 }
