@@ -2,8 +2,7 @@ import type { BrickNumber } from "../sizes.ts";
 import type { ColdForm } from "./branches.ts";
 import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
 import { domainsOf, isLasting } from "./placement/failure-domain.ts";
-import { isOpenForUpkeep, lastingPlacement } from "./placement/placement.ts";
-import { stays } from "./placement/redundancy.ts";
+import { isOpenForUpkeep, lastingPlacement, stays } from "./placement/placement.ts";
 import { freeBytesOf } from "./space-pressure.ts";
 
 /**

@@ -97,6 +97,9 @@ test("rebalancing reports its progress, or why it is waiting", () => {
   assert.equal(job!.doneBytes, 100 * MiB);
   const waits = (facts: HealthInput) => jobsOf(facts)[0]!.waitsFor!;
   assert.match(waits(withNewBrick()), /hosts must be idle/);
+  assert.equal(waits(withBrick(withNewBrick(), 1, { full: true })), undefined);
+  const down = withBrick(withNewBrick(), 1, { status: "down", reachable: false });
+  assert.match(waits(down), /start brick 1$/);
   assert.match(waits(withState(withNewBrick(), { rebalance: "off" })), /endisk rebalance idle/);
   assert.match(
     waits(withStats(withNewBrick(), 1, { repairPending: 1 })),

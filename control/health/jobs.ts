@@ -8,7 +8,12 @@ import {
   widenedVolumes,
 } from "../../brick/cluster/cluster-state.ts";
 import { flatteningOf } from "../../brick/cluster/flattening.ts";
-import { isAllMoved, shareBytesOf } from "../../brick/cluster/placement/fair-share.ts";
+import {
+  awayBricks,
+  isAllMoved,
+  shareBytesOf,
+  waitsForIdleHosts,
+} from "../../brick/cluster/placement/fair-share.ts";
 import { spaceInView } from "../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../brick/cluster/placement/placement.ts";
 import { bytesIn, withoutRange } from "../../brick/cluster/records/loss-records.ts";
@@ -280,8 +285,14 @@ function rebalanceWaitsFor({ state, stats }: HealthInput, brick: BrickRecord): s
   if (brick.isBypassed) return `brick ${brick.number} is bypassed: check its disk`;
   if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
   if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
-  if (isAllMoved(state)) return "no more data belong on it; end a pin, or add a brick";
-  if (state.rebalance === "on") return "";
+  if (isAllMoved(state)) {
+    const hasPins = Object.values(state.volumes).some(({ pin }) => pin !== undefined);
+    return `no more data belong on it; ${hasPins ? "end a pin, or " : ""}add a brick`;
+  }
+  const away = awayBricks(state);
+  if (away.length > 0)
+    return `data move only between bricks that are up: start ${bricksText(away)}`;
+  if (!waitsForIdleHosts(state)) return "";
   return "hosts must be idle for this; `endisk rebalance on` does not wait for that";
 }
 

@@ -432,7 +432,7 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("brick/upkeep/repair/repair-plan.test.ts", [
     {
       name: "copies on a brick that is down are made again",
-      file: "brick/cluster/placement/redundancy.ts",
+      file: "brick/cluster/placement/placement.ts",
       text: 'status === "up" || status === "down" || status === "joining"',
       instead: 'status === "up" || status === "joining"',
       scenario: "copies on a brick that is down or joining are not repaired",

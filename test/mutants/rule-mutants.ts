@@ -336,7 +336,7 @@ const copying = inFile("test/sim/rules/copies.test.ts", [
   },
   {
     name: "copies on a brick that is down do not count",
-    file: "brick/cluster/placement/redundancy.ts",
+    file: "brick/cluster/placement/placement.ts",
     text: 'status === "up" || status === "down" ||',
     instead: 'status === "up" ||',
     scenario: "a brick that is down for 20 seconds and returns causes no chunk copies",

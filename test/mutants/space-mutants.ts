@@ -125,15 +125,15 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: nothing moves between the bricks of a large machine",
       file: "brick/cluster/placement/fair-share.ts",
-      text: " || domain.some(({ full }) => full)",
-      instead: "",
+      text: "!mayHaveEveryChunk(brick)",
+      instead: "!isLargeDomain(all.filter((it) => it.machine?.id === brick.machine?.id), all, 2)",
       scenario: "data move from a full brick to the last one with space on the same machine",
     },
     {
       name: "space: nothing moves to a large brick that has missed writes",
       file: "brick/cluster/placement/fair-share.ts",
-      text: "usedBytesOf(domain) <",
-      instead: "brick.capacityBytes <",
+      text: "brick.usedBytes >=",
+      instead: "brick.capacityBytes >=",
       scenario: "data move to the last brick with space, also if it is larger than all others",
     },
     {
@@ -163,8 +163,8 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: hosts wait for a pass onto a brick that has a copy of everything",
       file: "brick/cluster/placement/fair-share.ts",
-      text: "(lacksData ||",
-      instead: "(true ||",
+      text: " && !mayHaveEveryChunk(brick)",
+      instead: "",
       scenario: "writes do not wait for a rebalancing that is off, or has nothing to move",
     },
     {

@@ -8,11 +8,13 @@ import {
   usedShareOf,
   widenedVolumes,
 } from "../cluster-state.ts";
-import { domainsFor } from "./failure-domain.ts";
-import { isLasting, isOpenForUpkeep } from "./placement.ts";
+import { widthOf } from "../volume-codes.ts";
+import { isLargeDomain, isLasting, isOpenForUpkeep } from "./placement.ts";
 
 /** Rebalancing stops once a brick's used fraction is within this of the others' average. */
 const balancedShare = 1 / 20;
+/** Used bytes include garbage and the map, so this much of a whole copy counts as all of it. */
+const wholeCopyShare = 0.95;
 
 /** The used bytes at which rebalancing onto this brick is complete. */
 export function shareBytesOf(state: ClusterState, brick: BrickRecord): number {
@@ -41,20 +43,19 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
   const lasting = all.filter(isLasting);
   const withSpace = lasting.filter(({ full }) => !full);
   if (withSpace.length >= copies) return [];
-  const of = domainsFor(state, copies);
-  const copiesMin = volumes.reduce((fewest, volume) => Math.min(fewest, volume.copies), copies);
-  const oneCopyBytes = usedBytesOf(lasting) / copiesMin;
-  return withSpace.filter((brick) => {
-    // A large failure domain has space left even with a copy of everything. Only its own full
-    // bricks can then give data away, and without one hosts would wait for a whole pass in vain.
-    const domain = lasting.filter(({ number }) => of(number) === of(brick.number));
-    const lacksData = usedBytesOf(domain) < (1 - balancedShare) * oneCopyBytes;
-    return isBelowShare(state, brick) && (lacksData || domain.some(({ full }) => full));
-  });
+  // A large brick has space left even with a copy or fragment of every chunk, and hosts would wait
+  // for a pass in vain. The widest volume gives the fewest bytes that such a brick can have.
+  const width = volumes.reduce((widest, volume) => Math.max(widest, widthOf(volume)), 1);
+  const wholeCopyBytesMin = lasting.reduce((sum, { usedBytes }) => sum + usedBytes, 0) / width;
+  const mayHaveEveryChunk = (brick: BrickRecord) =>
+    isLargeDomain([brick], lasting, copies) &&
+    brick.usedBytes >= wholeCopyShare * wholeCopyBytesMin;
+  return withSpace.filter((brick) => isBelowShare(state, brick) && !mayHaveEveryChunk(brick));
 }
 
-function usedBytesOf(bricks: readonly BrickRecord[]): number {
-  return bricks.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+/** Rebalancing does not wait for idle hosts while a brick is full: they need the space. */
+export function waitsForIdleHosts({ rebalance, bricks }: ClusterState): boolean {
+  return rebalance === "idle" && !Object.values(bricks).some(({ full }) => full);
 }
 
 /** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */
@@ -66,7 +67,7 @@ export function rebalancingBricks(state: ClusterState): string {
 }
 
 /** The bricks that are expected back. A pass leaves their chunks where they are. */
-function awayBricks(state: ClusterState): BrickNumber[] {
+export function awayBricks(state: ClusterState): BrickNumber[] {
   return Object.values(state.bricks)
     .filter((brick) => isLasting(brick) && !isReachable(brick))
     .map(({ number }) => number);

@@ -63,7 +63,7 @@ export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
   return !isDestroying && areBricksFull(state, copies) && !mayRebalanceFreeSpace(state);
 }
 
-/** Pins can keep a stranded brick below its share for good. Hosts must not wait for that one. */
+/** Pins and failure domains can keep a stranded brick below its share. Hosts do not wait then. */
 function mayRebalanceFreeSpace(state: ClusterState): boolean {
   const stranded = strandedBricks(state);
   if (isAllMoved(state)) return stranded.some(({ rebalancing }) => !rebalancing);

@@ -173,6 +173,12 @@ export function repairPlacement(
   );
 }
 
+/** Whether the brick's copies count. One that is down does, because its chunks return with it. */
+export function stays(state: ClusterState, number: BrickNumber): boolean {
+  const status = brickOf(state, number)?.status;
+  return status === "up" || status === "down" || status === "joining";
+}
+
 /** Whether the brick accepts new data: it is up, and not full, draining or a spare. */
 export function takesNew(brick: BrickRecord): boolean {
   return brick.status === "up" && canTake(brick);
@@ -260,7 +266,7 @@ function isAheadInLargeDomain(state: ClusterState, brick: BrickRecord, copies: n
 }
 
 /** Whether a failure domain has more capacity than one copy of all data can fill. */
-function isLargeDomain(domain: BrickRecord[], all: BrickRecord[], copies: number): boolean {
+export function isLargeDomain(domain: BrickRecord[], all: BrickRecord[], copies: number): boolean {
   const sumOf = (bricks: BrickRecord[]) => bricks.map(capacityBytes).reduce((a, b) => a + b, 0);
   return copies * sumOf(domain) > sumOf(all);
 }

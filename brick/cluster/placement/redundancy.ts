@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { isPastBranch, ownBranch } from "../branch-numbers.ts";
 import { type Branches, type Copies, liveGeneration, type PinnedCopy } from "../branches.ts";
-import { brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
+import { type ClusterState, isReachable } from "../cluster-state.ts";
 import {
   areTogether,
   domainCount,
@@ -11,7 +11,7 @@ import {
 } from "./failure-domain.ts";
 import { leavingForSpace } from "./full-bricks.ts";
 import { openPin } from "./pins.ts";
-import { takesNew } from "./placement.ts";
+import { stays, takesNew } from "./placement.ts";
 
 /**
  * Repair adds copies, rebalancing moves them, and garbage collection drops those that are surplus.
@@ -142,12 +142,6 @@ export function isShort(
     takesNew(brick) ? brick.number : [],
   );
   return inOtherDomains(state, staying, copies, open).length > 0;
-}
-
-/** Whether the brick's copies count. One that is down does, because its chunks return with it. */
-export function stays(state: ClusterState, number: BrickNumber): boolean {
-  const status = brickOf(state, number)?.status;
-  return status === "up" || status === "down" || status === "joining";
 }
 
 /** The volume's pinned brick, if it lacks a chunk that a host writes and can take it now. */

@@ -1,6 +1,10 @@
 import type { BrickHealth } from "../../cluster/brick-reports.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { balanceGoal, strandedBricks } from "../../cluster/placement/fair-share.ts";
+import {
+  balanceGoal,
+  strandedBricks,
+  waitsForIdleHosts,
+} from "../../cluster/placement/fair-share.ts";
 import { volumesWithPin } from "../../cluster/placement/pins.ts";
 import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
 import type { MapService } from "../../map/map-service.ts";
@@ -72,10 +76,9 @@ export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced
 
 function mayMove({ state, share, isInOrder, isRepairing }: BalanceDeps): boolean {
   const mode = state().rebalance;
-  // If a brick is full, do not wait for idle time: hosts need the space that the moves free.
+  const isWanted = !waitsForIdleHosts(state()) || share.quietMs() >= quietAfterMs;
+  // If a brick is full, repair may be waiting for the space that the moves free.
   const isAwaited = Object.values(state().bricks).some(({ full }) => full);
-  const isWanted = mode === "on" || isAwaited || share.quietMs() >= quietAfterMs;
-  // Repair, too, may be waiting for that space.
   return mode !== "off" && isWanted && (isInOrder() || (isAwaited && !isRepairing()));
 }
 

@@ -7,8 +7,8 @@ import {
   replicasWanted,
 } from "../../cluster/cluster-state.ts";
 import { domainsOf, isLasting } from "../../cluster/placement/failure-domain.ts";
-import { repairPlacement, takesNew } from "../../cluster/placement/placement.ts";
-import { compare, isShort, type Redundancy, stays } from "../../cluster/placement/redundancy.ts";
+import { repairPlacement, stays, takesNew } from "../../cluster/placement/placement.ts";
+import { compare, isShort, type Redundancy } from "../../cluster/placement/redundancy.ts";
 import { type Extent, hasStoredChunk, holdersMax } from "../../map/table/grain.ts";
 import { copyBytesOf, formKeyOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";

@@ -8,8 +8,8 @@ import {
 } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { isInWritePath } from "../../cluster/placement/bypass.ts";
-import { takesNew } from "../../cluster/placement/placement.ts";
-import { copiesNeeded, type Redundancy, stays } from "../../cluster/placement/redundancy.ts";
+import { stays, takesNew } from "../../cluster/placement/placement.ts";
+import { copiesNeeded, type Redundancy } from "../../cluster/placement/redundancy.ts";
 import { slackBytesOf } from "../../cluster/space-pressure.ts";
 import { isAsWritten } from "../../map/table/grain.ts";
 import type { Debt } from "../../map/table/grain-splice.ts";

@@ -5,12 +5,16 @@ import { isPastBranch } from "../../cluster/branch-numbers.ts";
 import { Branches, type ColdForm } from "../../cluster/branches.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { spreadOverDomains } from "../../cluster/placement/failure-domain.ts";
-import { replacingOrder, takesNew, writePlacement } from "../../cluster/placement/placement.ts";
+import {
+  replacingOrder,
+  stays,
+  takesNew,
+  writePlacement,
+} from "../../cluster/placement/placement.ts";
 import {
   copiesPossible,
   type Redundancy,
   redundancyOf,
-  stays,
   strictestOf,
 } from "../../cluster/placement/redundancy.ts";
 import { mayGrowOn } from "../../cluster/placement/slack.ts";

@@ -119,6 +119,20 @@ test("writes do not wait for a rebalancing that is off, or has nothing to move",
   }
 });
 
+test("a large brick counts as stranded only if it lacks chunks of the widest volume", () => {
+  const cluster = unevenCluster();
+  const { capacityBytes, usedBytes } = brick(cluster, 1);
+  const large = { capacityBytes: 3 * capacityBytes, usedBytes, full: false, health: noHealth };
+  cluster.ok({ type: "brickSpace", number: 3, ...large });
+  assert.deepEqual(strandedBricks(cluster.state), [brick(cluster, 3)]);
+  // With three copies or fragments, a third of the used bytes is all that one brick can have.
+  const red = cluster.state.volumes.red!;
+  for (const wider of [{ copies: 3 }, { dataFragments: 2 }] as const) {
+    const volumes = { red, blue: { ...red, ...wider } };
+    assert.deepEqual(strandedBricks({ ...cluster.state, volumes }), []);
+  }
+});
+
 test("pinned copies do not prevent rebalancing, because other data may move", () => {
   const cluster = unevenCluster();
   for (const pin of [3, 1]) {

@@ -10,8 +10,7 @@ import {
   isBelowShare,
   strandedBricks,
 } from "../../../brick/cluster/placement/fair-share.ts";
-import { takesNew } from "../../../brick/cluster/placement/placement.ts";
-import { stays } from "../../../brick/cluster/placement/redundancy.ts";
+import { stays, takesNew } from "../../../brick/cluster/placement/placement.ts";
 import { mayGrowOn } from "../../../brick/cluster/placement/slack.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
