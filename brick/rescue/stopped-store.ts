@@ -260,6 +260,7 @@ async function readSuperblock(disk: Disk, identity: StoreIdentity | null): Promi
     boot: 0,
     segmentBytes: 0,
     tornTail: false,
+    hasUnhealedDamage: false,
     damaged: false,
     recycled: 0,
     slotGeneration: 0,

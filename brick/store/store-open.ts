@@ -100,6 +100,7 @@ export async function beginBoot(
       boot: 0,
       segmentBytes,
       tornTail: false,
+      hasUnhealedDamage: false,
       damaged: false,
       recycled: 0,
       slotGeneration: 0,

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { type RecordChunk, type RecordHeader, recordType } from "../log/batch-format.ts";
 import { Log, type RecordLocation } from "../log/log.ts";
 import type { DamagedRange, ReplaySinks } from "../log/replay.ts";
@@ -6,7 +7,7 @@ import { Segments } from "../log/segments.ts";
 import { memoryPartsDefault } from "../memory/memory-budget.ts";
 import type { LatencyHistogram } from "../metrics/latency-histogram.ts";
 import type { StageTimes } from "../metrics/stage-times.ts";
-import { indexDiskOf, type Kv, type Platform } from "../platform/platform.ts";
+import { indexDiskOf, isNoSpace, type Kv, type Platform } from "../platform/platform.ts";
 import { Checkpoints, type LastCheckpoint } from "./checkpoints.ts";
 import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
@@ -154,11 +155,18 @@ export class Store {
     // 4. Record any loss, and which slots are free, durably before anything is written again.
     const tornTail = superblock.tornTail || !replayed.clean;
     const damaged = superblock.damaged || replayed.damage.length > 0;
+    const hasUnhealedDamage =
+      superblock.hasUnhealedDamage || damage.length + damagedKeys.length > 0;
     // A lost index may be one generation ahead, and must count as old if somebody puts it back.
     const slotGeneration = isIndexOld ? superblock.slotGeneration + 2 : checkpoint.slotGeneration;
-    const known: Superblock = { ...superblock, tornTail, damaged, slotGeneration };
-    const isLossNew = tornTail !== superblock.tornTail || damaged !== superblock.damaged;
-    if (isLossNew || slotGeneration !== superblock.slotGeneration) await copies.write(known);
+    const known: Superblock = {
+      ...superblock,
+      tornTail,
+      damaged,
+      hasUnhealedDamage,
+      slotGeneration,
+    };
+    if (!isDeepStrictEqual(known, superblock)) await copies.write(known);
     // 5. Destroy a torn batch, and continue the log in another segment.
     if (replayed.torn !== null) await eraseTorn(files, replayed.torn);
     const last = replayed.clean ? table.byNumber.get(replayed.end.segment) : undefined;
@@ -308,6 +316,15 @@ export class Store {
     return this.changeSuperblock({ tornTail: false, damaged: false });
   }
 
+  /** Records in the background whether the next start must search for missing chunks. */
+  setUnhealedDamage(hasUnhealedDamage: boolean): void {
+    if (hasUnhealedDamage === this.superblock.hasUnhealedDamage) return;
+    this.changeSuperblock({ hasUnhealedDamage }).catch((error: unknown) => {
+      // Without space, the next write of the superblock carries the change.
+      if (!isNoSpace(error)) this.#platform.crash(error);
+    });
+  }
+
   /** Resolves when the change is durable in both copies. Rejects with DiskError. */
   changeSuperblock(change: Partial<Superblock>): Promise<void> {
     return this.#copies.write(Object.assign(this.superblock, change));
@@ -370,6 +387,7 @@ export class Store {
     await this.#writer.idle();
     await this.#log.idle();
     await this.#checkpoints.end();
+    await this.#copies.idle();
     await new Promise<void>((resolve) => {
       this.#log.append({
         type: recordType.seal,

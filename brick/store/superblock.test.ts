@@ -13,6 +13,7 @@ const superblock = {
   boot: 0x0a0b0c0d,
   segmentBytes: 0x04000000,
   tornTail: true,
+  hasUnhealedDamage: false,
   damaged: false,
   recycled: 0x01_0203_0405,
   slotGeneration: 0x11121314,
@@ -45,6 +46,15 @@ test("the superblock encodes to its golden bytes and decodes from them", () => {
   assert.ok(bytes.subarray(512).equals(Buffer.alloc(4096 - 512)));
   assert.equal(bytes.toString("hex", 508, 512), "76c43c54");
   assert.deepEqual(decodeSuperblock(bytes), { superblock, writeCount: 0x11_2233_4455 });
+});
+
+test("each flag of the superblock has its own bit", () => {
+  for (const [flag, bit] of Object.entries({ tornTail: 1, damaged: 2, hasUnhealedDamage: 4 })) {
+    const flagged = { ...superblock, tornTail: false, [flag]: true };
+    const bytes = encodeSuperblock(flagged, 1);
+    assert.equal(bytes[5], bit);
+    assert.deepEqual(decodeSuperblock(bytes)?.superblock, flagged);
+  }
 });
 
 test("any flipped bit of a superblock is detected", () => {

@@ -13,7 +13,8 @@ import { type Lineage, lineageStartsMax } from "./lineage.ts";
  *   at  field
  *    0  magic[4] = "ENDs"
  *    4  version[1] = 4
- *    5  flags[1]             1: the log's tail was torn; 2: records were lost in the middle
+ *    5  flags[1]             1: the log's tail was torn; 2: records were lost in the middle;
+ *                            4: chunks may be missing or damaged
  *    6  brick number[2]
  *    8  segment size in bytes[4]
  *   12  boot number[4]
@@ -40,6 +41,8 @@ export interface Superblock {
   /** The log's tail was torn. Stays set until the address map has handled the loss. */
   tornTail: boolean;
   damaged: boolean;
+  /** Damage may have cost chunks that can still be healed (upkeep/repair/refill.ts). */
+  hasUnhealedDamage: boolean;
   /** Segments recycled so far. An index that knows of fewer has lost its last checkpoints. */
   recycled: number;
   /** Rises with each checkpoint that frees slots. An index with less may name reused slots. */
@@ -58,13 +61,15 @@ const superblockFileBytes = 4096;
 const superblockMagic = 0x454e4473;
 const flagTornTail = 1;
 const flagDamaged = 2;
+const flagUnhealedDamage = 4;
 
 export function encodeSuperblock(superblock: Superblock, writeCount: number): Buffer {
   const out = Buffer.alloc(superblockFileBytes);
-  const { tornTail, damaged } = superblock;
+  const { tornTail, damaged, hasUnhealedDamage } = superblock;
+  const logFlags = (tornTail ? flagTornTail : 0) | (damaged ? flagDamaged : 0);
   let at = out.writeUInt32BE(superblockMagic, 0);
   at = out.writeUInt8(superblockVersion, at);
-  at = out.writeUInt8((tornTail ? flagTornTail : 0) | (damaged ? flagDamaged : 0), at);
+  at = out.writeUInt8(logFlags | (hasUnhealedDamage ? flagUnhealedDamage : 0), at);
   at = out.writeUInt16BE(superblock.brick, at);
   at = out.writeUInt32BE(superblock.segmentBytes, at);
   at = out.writeUInt32BE(superblock.boot, at);
@@ -101,6 +106,7 @@ export function decodeSuperblock(
     segmentBytes: bytes.readUInt32BE(8),
     tornTail: (flags & flagTornTail) !== 0,
     damaged: (flags & flagDamaged) !== 0,
+    hasUnhealedDamage: (flags & flagUnhealedDamage) !== 0,
     recycled: readUint64(bytes, 56),
     slotGeneration: bytes.readUInt32BE(472),
     logSalt: bytes.readUInt32BE(476),
@@ -180,6 +186,11 @@ export class SuperblockCopies {
     const written = this.#writing.then(() => this.#write(superblock));
     this.#writing = written.catch(() => {});
     return written;
+  }
+
+  /** Resolves when the writes that have begun are over. */
+  idle(): Promise<void> {
+    return this.#writing;
   }
 
   async #write(superblock: Superblock): Promise<void> {

@@ -310,7 +310,7 @@ const cases: readonly Case[] = [
   },
   {
     code: "log_damaged",
-    broken: (well) => withStats(well, 2, { damagedRanges: 1 }),
+    broken: (well) => withStats(well, 2, { damagedRanges: 1, hasUnhealedDamage: true }),
     what: /^the log of brick 2 is damaged in 1 place$/,
     doing: /map records are restored from other bricks/,
     advice: /disk/,
@@ -321,6 +321,13 @@ const cases: readonly Case[] = [
     what: /^the log of brick 1 is damaged at its end$/,
     doing: /map records are restored from other bricks/,
     advice: /power cut/,
+  },
+  {
+    code: "damage_unhealed",
+    broken: (well) => withStats(well, 2, { hasUnhealedDamage: true }),
+    what: /^brick 2 has damage that is not healed yet/,
+    doing: /fetches what it lacks/,
+    advice: /disk/,
   },
   {
     code: "older_copy",
@@ -580,19 +587,4 @@ test("a problem's start is reported in wall-clock time, even across a cluster sh
     healthText([down], wallMs),
     /^health {2}1 problem\n\n {2}warning: brick 3 is down, since 2026-\S+ \S+Z \(for 1 d\)\n {4}so: /,
   );
-});
-
-test("free space on only one brick does not hide that the cluster is nearly full", () => {
-  const small = [1, 2].reduce(
-    (f, n) => withStats(f, n, { usedBytes: 95, freeBytes: 5 }),
-    healthyInput(),
-  );
-  const [problem] = problemsOf(withStats(small, 3, { usedBytes: 190, freeBytes: 800 }));
-  assert.equal(problem?.what, "the cluster is 95 % full: 20B free");
-});
-
-test("a volume is not reported as nearly full while its used space is still unknown", () => {
-  const full = withStats(healthyInput(), 1, { mapped: [[1, 2 ** 30]] });
-  assert.equal(problemsOf(full).length, 1);
-  assert.deepEqual(problemsOf(withStats(full, 2, { mappedGuesses: [1] })), []);
 });

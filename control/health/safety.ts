@@ -4,7 +4,6 @@ import {
   isReachable,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { isSteady } from "../../brick/cluster/epochs.ts";
 import { isGone, isLossCheckDue, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
 import { areTogether } from "../../brick/cluster/placement/failure-domain.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement/placement.ts";
@@ -154,19 +153,16 @@ export function isCounted({ state, stats }: Facts): boolean {
 }
 
 /**
- * Whether the brick may lack chunks because it started with a damaged log or from an older disk
+ * Whether the brick may lack chunks because it started with unhealed damage or from an older disk
  * copy, and is not yet known to be repaired. Only the next GC epoch reveals which chunks it lacks.
  */
 export function mayLackChunks({ state, stats }: Facts, record: BrickRecord): boolean {
-  if (isRefilling(record)) return true;
   const { number } = record;
   const own = stats.get(number);
+  if (isRefilling(record) || own?.hasUnhealedDamage || own?.logLoss) return true;
   if (own === undefined || !hasDamagedLog(own)) return false;
-  const isMarked = (brick: BrickRecord) =>
-    isSteady(state, brick.number) && state.gc.steady[brick.number]!.since <= state.gc.marked;
-  const isChecked = Object.values(state.bricks).filter(mayHoldChunks).every(isMarked);
   const isRestoring = state.shards.some((shard) => isDamaged(shard, number));
-  return !isChecked || isRestoring || own.healingChunks > 0;
+  return isRestoring || own.healingChunks > 0;
 }
 
 export function hasDamagedLog({ damagedRanges, logLoss }: BrickStats): boolean {

@@ -172,6 +172,7 @@ export interface BrickNode
   readonly loopDelay: LoopDelay;
   readonly gc: Gc;
   readonly heal: Heal;
+  readonly refill: Refill;
   readonly pins: PinnedCopies;
   readonly lossCheck: LossCheck;
   /** Returns the initiator ports that use a volume at this brick's portal; null while unknown. */
@@ -196,7 +197,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
 
   const { keyring, cut, ...storage } = await openStorage(machine, options, () => control);
   const { platform, calls, guard, relay, map, store } = storage;
-  const refill = new Refill(self);
+  const refill = new Refill(store.superblock);
   const loopDelay = new LoopDelay(platform.clock, platform.trace);
   control = await Control.open({
     ...options,
@@ -249,7 +250,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   const node: BrickNode = {
     ...storage,
     ...started.services,
-    ...{ control, loopDelay, gc, heal, pins, lossCheck },
+    ...{ control, loopDelay, gc, heal, refill, pins, lossCheck },
     number: store.superblock.brick,
     secrets: options.keys.secrets,
     installation: options.installation,
@@ -454,13 +455,14 @@ function pressureOf({ gauge }: Store, { gc }: Started, { fileSystemId: id }: Nod
 }
 
 /**
- * The GC epoch to request from the leader. A brick that started from an older disk copy needs new
- * epochs urgently, because GC marking reveals which chunks it lacks.
+ * The GC epoch to request from the leader. A brick that may lack chunks needs new epochs urgently,
+ * because GC marking reveals which ones. This also records when nothing is left to heal.
  */
 function epochWanted(refill: Refill, store: Store, control: Control, { gc, heal }: Started) {
   const { brick, boot } = store.superblock;
   const usual = gc.garbage();
   const wanted = refill.update(control.state(), heal);
+  if (!refill.hasUnhealedDamage && heal.queuedCount === 0) store.setUnhealedDamage(false);
   if (wanted === "done") void control.submit({ type: "noteRefilled", number: brick, boot });
   if (typeof wanted !== "number") return usual;
   return { wantedEpoch: Math.max(wanted, usual?.wantedEpoch ?? 0), urgent: true };

@@ -106,6 +106,8 @@ const statsSchema = z.object({
   singleHolders: z.array(count),
   /** True while the log may lack acknowledged records that other replicas must restore. */
   logLoss: z.boolean(),
+  /** The brick still searches for chunks that damage may have cost (`Refill`). */
+  hasUnhealedDamage: z.literal(true).optional(),
   /**
    * The brick started from an older copy of its data, and cannot vote until a leader is elected.
    */
@@ -217,6 +219,7 @@ interface StatsSources {
   readonly map: MapService;
   readonly repair: Repair;
   readonly heal: Pick<Heal, "counters" | "queuedCount">;
+  readonly refill: { readonly hasUnhealedDamage: boolean };
   readonly lossCheck: { readonly isSuspicious: boolean };
   readonly volumes: { stalledVolumes(nowMs: number): string[] };
   readonly pins: PinnedCopies;
@@ -279,6 +282,7 @@ export function brickStats(node: StatsSources): BrickStats {
     awaitsElection:
       node.control.term() > 0 && node.control.term() === node.store.superblock.lineage.termFloor,
     logLoss: node.store.tornTail || node.store.damaged,
+    ...(node.refill.hasUnhealedDamage && { hasUnhealedDamage: true as const }),
     fileSystemFull: node.store.isFileSystemFull,
     keysLacking: node.keys.lackingVolumes.slice(0, keysNamedMax).map(({ name }) => name),
     raftLog: node.control.logEnd(),

@@ -100,7 +100,7 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
   {
     name: "an older copy counts as repaired after one epoch",
     file: "brick/upkeep/repair/refill.ts",
-    text: " && heal.notedCount === round.notedCount",
+    text: " && (notedCount === round.notedCount || wasInVain)",
     instead: "",
     scenario: "a disk reverted to an image of the same boot is reported, and its data is repaired",
   },
@@ -203,6 +203,43 @@ export const oldDataMutants: readonly Mutant[] = [
       text: "tokens: [next] }",
       instead: "tokens: [old, next] }",
       scenario: "an index of an earlier start is refused",
+    },
+  ]),
+  ...inFile("test/sim/bricks/unhealed-damage.test.ts", [
+    {
+      name: "unhealed: a damaged log starts no search for missing chunks",
+      file: "brick/store/store.ts",
+      text: " || damage.length + damagedKeys.length > 0",
+      instead: "",
+      scenario: "chunks that a damaged log has lost are fetched, also after another restart",
+    },
+    {
+      name: "unhealed: a restart ends the search for missing chunks",
+      file: "control/node/brick-node.ts",
+      text: "!refill.hasUnhealedDamage && ",
+      instead: "",
+      scenario: "chunks that a damaged log has lost are fetched, also after another restart",
+    },
+    {
+      name: "unhealed: a restart forgets that chunks waited for healing",
+      file: "control/node/brick-node.ts",
+      text: " && heal.queuedCount === 0",
+      instead: "",
+      scenario: "a chunk that a read has found damaged is healed, also after a restart",
+    },
+    {
+      name: "unhealed: chunks that do not fit into the heal queue are forgotten",
+      file: "brick/upkeep/repair/heal.ts",
+      text: "this.droppedCount += 1;",
+      instead: "",
+      scenario: "damaged chunks that do not fit into the heal queue are healed too",
+    },
+    {
+      name: "unhealed: lost fragments are searched for without end",
+      file: "brick/upkeep/repair/refill.ts",
+      text: " || wasInVain",
+      instead: "",
+      scenario: "the search for missing chunks ends although some fragments cannot be rebuilt",
     },
   ]),
   {

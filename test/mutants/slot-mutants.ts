@@ -128,8 +128,8 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: a start frees slots without the superblock",
       file: "brick/store/store.ts",
-      text: " || slotGeneration !== superblock.slotGeneration",
-      instead: "",
+      text: "isDeepStrictEqual(known, superblock)",
+      instead: "isDeepStrictEqual(known, { ...superblock, slotGeneration })",
       scenario: "a slot is used again only once the superblock has the checkpoint that freed it",
     },
     {

@@ -1,7 +1,7 @@
 import { MiB } from "../../sizes.ts";
 
 export interface HealOptions {
-  /** The queue limit for damaged chunks. The next scrub finds those that did not fit. */
+  /** The queue limit for damaged chunks. `Refill` finds those that did not fit. */
   readonly queueKeysMax: number;
   /** The rate limit for fetching replacements of damaged chunks. */
   readonly healBytesPerSecond: number;

@@ -46,6 +46,8 @@ export class Heal {
   readonly counters: HealCounters = { healBytes: 0, healedChunks: 0 };
   /** How many times a chunk was found damaged or missing since this brick started. */
   notedCount = 0;
+  /** How many of these did not fit into the queue. */
+  droppedCount = 0;
   readonly #deps: HealDeps;
   readonly #options: HealOptions;
   /** Chunks to fetch, by `keyName`, with the time of the next attempt. */
@@ -80,7 +82,13 @@ export class Heal {
     this.notedCount += 1;
     this.#deps.platform.trace("chunk.damaged");
     const name = keyName(key);
-    if (this.#queue.has(name) || this.#queue.size >= this.#options.queueKeysMax) return;
+    if (this.#queue.has(name) || this.#healing.isStopped) return;
+    // A restart loses the queue.
+    this.#deps.store.setUnhealedDamage(true);
+    if (this.#queue.size >= this.#options.queueKeysMax) {
+      this.droppedCount += 1;
+      return;
+    }
     this.#queue.set(name, { key: Buffer.from(key), atMs: 0 });
     this.#healing.start();
   }
@@ -122,13 +130,13 @@ export class Heal {
       if (brick === self) continue;
       const record = state().bricks[String(brick)];
       const bytes = isReachable(record) ? await fetchChunk(calls, key, brick) : "away";
-      if (this.#healing.isStopped) return 0;
+      if (this.#healing.isStopped) return "later";
       if (bytes === "away") isAnyBrickDown = true;
       else if (bytes !== "without") return this.#replace(key, bytes);
     }
     const up = order.filter((brick) => isReachable(brickOf(state(), brick)));
     const rebuilt = await fetchFragment(calls, key, up);
-    if (this.#healing.isStopped) return 0;
+    if (this.#healing.isStopped) return "later";
     if (typeof rebuilt !== "string") return this.#replace(key, rebuilt);
     if (!this.#queue.has(keyName(key))) return 0;
     if (isAnyBrickDown || rebuilt === "away") return "later";

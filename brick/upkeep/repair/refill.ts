@@ -3,41 +3,77 @@ import { isSteady } from "../../cluster/epochs.ts";
 import { isRefilling } from "../../cluster/losses.ts";
 import { mayHoldChunks } from "../../cluster/placement/placement.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import type { Superblock } from "../../store/superblock.ts";
+import type { Heal } from "./heal.ts";
+
+/** A GC epoch, and how many chunks had been found missing and been healed before it began. */
+interface Round {
+  readonly epoch: number;
+  /** The bricks that must stay up throughout, even if they are declared lost meanwhile. */
+  readonly bricks: readonly BrickNumber[];
+  readonly notedCount: number;
+  readonly healedCount: number;
+}
 
 /**
- * A brick started from an older copy of its folder does not know which chunks it lacks. GC marks
- * reveal them, and the brick then fetches them (heal.ts). The heal queue is bounded, so the brick
- * keeps requesting GC epochs until one finds nothing missing.
+ * A brick does not know which chunks it lacks if it starts from an older copy of its folder, with a
+ * damaged log, or before it has healed earlier damage. Nor does it once its heal queue overflows.
+ * GC marks reveal those chunks, and the brick then fetches them (heal.ts). It keeps requesting GC
+ * epochs until one finds nothing that can be healed.
  */
 export class Refill {
   readonly #self: BrickNumber;
-  /** The GC epoch being waited for, and the count of missing chunks found before it began. */
-  #round: { readonly epoch: number; readonly notedCount: number } | null = null;
+  readonly #boot: number;
+  #hasUnhealedDamage: boolean;
+  #droppedCount = 0;
+  #round: Round | null = null;
 
-  constructor(self: BrickNumber) {
-    this.#self = self;
+  constructor(superblock: Pick<Superblock, "brick" | "boot" | "hasUnhealedDamage">) {
+    this.#self = superblock.brick;
+    this.#boot = superblock.boot;
+    this.#hasUnhealedDamage = superblock.hasUnhealedDamage;
   }
 
-  /** Returns the GC epoch to request, "done" if no chunk is missing, or null to keep waiting. */
+  /** True until a search has found what damage has cost, and what can be healed is healed. */
+  get hasUnhealedDamage(): boolean {
+    return this.#hasUnhealedDamage;
+  }
+
+  /** Returns the GC epoch to request, "done" if nothing is left to fetch, or null to wait. */
   update(
     state: ClusterState,
-    heal: { notedCount: number; queuedCount: number },
+    { notedCount, droppedCount, queuedCount, counters }: Heal,
   ): number | "done" | null {
-    if (!isRefilling(brickOf(state, this.#self))) return null;
-    const holders = Object.values(state.bricks).filter(mayHoldChunks);
-    const round = this.#round;
-    if (round !== null) {
-      if (state.gc.marked < round.epoch) return round.epoch;
-      // GC marking reveals all missing chunks only if every brick was up throughout the epoch.
-      const wereAllAsked = holders.every(
-        ({ number }) => isSteady(state, number) && state.gc.steady[number]!.since <= round.epoch,
-      );
-      if (wereAllAsked && heal.notedCount === round.notedCount) return "done";
+    if (droppedCount > this.#droppedCount) this.#hasUnhealedDamage = true;
+    this.#droppedCount = droppedCount;
+    const brick = brickOf(state, this.#self);
+    // A starting brick replays old states, whose epochs say nothing about what it has now.
+    if (brick?.boot !== this.#boot || !isReachable(brick)) return null;
+    if (!this.#hasUnhealedDamage && !isRefilling(brick)) {
+      this.#round = null;
+      return null;
     }
+    const round = this.#round;
+    if (round !== null && state.gc.marked < round.epoch) return round.epoch;
     // A full brick cannot fetch its queued chunks. Other bricks get them after the next GC marking.
-    const isIdle = heal.queuedCount === 0 || brickOf(state, this.#self)!.full;
-    const mayBegin = isIdle && holders.every((brick) => isReachable(brick));
-    this.#round = mayBegin ? { epoch: state.gcEpoch + 1, notedCount: heal.notedCount } : null;
+    if (queuedCount > 0 && !brick.full) return null;
+    const holders = Object.values(state.bricks).filter(mayHoldChunks);
+    const bricks = holders.map(({ number }) => number);
+    const healedCount = counters.healedChunks;
+    if (round !== null) {
+      // GC marking reveals all missing chunks only if every brick was up throughout the epoch.
+      const wereAllAsked = [...round.bricks, ...bricks].every(
+        (number) => isSteady(state, number) && state.gc.steady[number]!.since <= round.epoch,
+      );
+      // The fragments of lost data are missing in every round.
+      const wasInVain = queuedCount === 0 && healedCount === round.healedCount;
+      if (wereAllAsked && (notedCount === round.notedCount || wasInVain)) {
+        this.#hasUnhealedDamage = false;
+        return "done";
+      }
+    }
+    const mayBegin = holders.every((holder) => isReachable(holder));
+    this.#round = mayBegin ? { epoch: state.gcEpoch + 1, bricks, notedCount, healedCount } : null;
     return this.#round?.epoch ?? null;
   }
 }

@@ -31,6 +31,8 @@ export function brickProblems(facts: HealthInput): Finding[] {
   ];
 }
 
+const refillText = "it fetches what it lacks from the other bricks; that needs all bricks to be up";
+
 function olderCopies(facts: HealthInput): Finding[] {
   return Object.values(facts.state.bricks)
     .filter((brick) => isRefilling(brick) && mayHoldChunks(brick))
@@ -39,7 +41,7 @@ function olderCopies(facts: HealthInput): Finding[] {
       subject: `brick ${number}`,
       what: `brick ${number} was started from an older copy of its folder, so data written since that copy may have one copy fewer`,
       sinceMs: notedAt(facts, "brick_rolled_back", `brick ${number}`),
-      doing: "it fetches what it lacks from the other bricks; that needs all bricks to be up",
+      doing: refillText,
       advice: "keep all bricks running; to take a volume back in time, use its snapshots instead",
       isCause: [diskOf(number)],
     }));
@@ -98,10 +100,21 @@ function damagedDisk(facts: HealthInput, brick: BrickRecord, stats: BrickStats):
       what: `the log of brick ${number} ${isOpen ? "is" : "was"} damaged${ranges}`,
       sinceMs: notedAt(facts, "log_damaged", subject),
       doing: isOpen
-        ? "lost map records are restored from other bricks, and lost chunks after the next round of garbage collection"
+        ? "lost map records are restored from other bricks, and lost chunks too once all bricks are up"
         : "what it lost has been restored from other bricks",
       advice: "check its disk; after a power cut, damage at the end alone is normal",
       isCause: isOpen ? cause : [],
+      because: cause,
+    });
+  } else if (stats.hasUnhealedDamage && !isRefilling(brick)) {
+    findings.push({
+      code: "damage_unhealed",
+      subject,
+      what: `brick ${number} has damage that is not healed yet, so some data may have one copy fewer`,
+      sinceMs: 0,
+      doing: refillText,
+      advice: "check its disk; start or remove any brick that is down, also a spare",
+      isCause: cause,
       because: cause,
     });
   }

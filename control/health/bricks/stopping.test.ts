@@ -34,6 +34,7 @@ test("no brick can stop until the cluster has recovered what the others would ne
     [withStats(well, 2, { uncountedShards: 1 }), /still checking/],
     [withStats(well, 2, { chunksInDoubt: true }), /damaged data on brick 2/],
     [withStats(well, 2, { keysLacking: ["disk0"] }), /brick 2 is without the key/],
+    [withStats(well, 2, { hasUnhealedDamage: true }), /may be only on bricks 1, 2/],
     [withStats(well, 2, { logLoss: true }), /may be only on bricks 1, 2/],
   ];
   for (const [facts, reason] of cases) {

@@ -3,13 +3,17 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 
 /** Flips a bit in each brick's copy of the chunk that begins with the text. */
-export async function rot(cluster: SimCluster, text: string, bricks: readonly BrickNumber[]) {
+export async function rot(
+  cluster: SimCluster,
+  text: string | Buffer,
+  bricks: readonly BrickNumber[],
+) {
   for (const brick of bricks) cluster.node(brick).store.checkpoint();
   await cluster.run(1000);
   for (const brick of bricks) flipBit(cluster, text, brick);
 }
 
-export function flipBit(cluster: SimCluster, text: string, brick: BrickNumber): void {
+export function flipBit(cluster: SimCluster, text: string | Buffer, brick: BrickNumber): void {
   const { disk } = cluster.world.machine(brick);
   for (const path of disk.paths().filter((name) => name.startsWith("log/"))) {
     const file = disk.file(path)!;
