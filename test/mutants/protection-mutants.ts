@@ -145,7 +145,7 @@ export const protectionMutants: readonly Mutant[] = [
       file: "brick/upkeep/repair/copy-service.ts",
       text: "leftBytes < raiseFreeShareMin * capacityBytes",
       instead: "false",
-      scenario: "third copies that do not fit leave hosts their space, until a brick is added",
+      scenario: "third copies leave hosts their space although the bricks' reports lag",
     },
   ]),
   ...inFile("control/state/volumes/protection.test.ts", [
@@ -186,7 +186,7 @@ export const protectionMutants: readonly Mutant[] = [
       file: "brick/volume/chunks/store-window.ts",
       text: "hasRoom || isExempt",
       instead: "true",
-      scenario: "no overwrite fails although a host has more in flight than the bricks have free",
+      scenario: "a gateway stores only a few chunks at a time while a brick is short of space",
     },
   ]),
 ];

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { describe, test } from "node:test";
+import { describe, mock, test } from "node:test";
 import { giveBack } from "../../brick/memory/lent-memory.ts";
 import { decodeBatch, encodeBatch } from "../../brick/platform/kv-batch.ts";
 import {
@@ -523,7 +523,10 @@ export function examineNetwork(name: string, open: () => Promise<NetworkRig>): v
         return atA.length > 1;
       });
       assert.equal(atB.length, 0);
-      rig.a.send(2, messageOf(1, 2));
+      // Only a dropped message is released at once, so the test need not wait to notice a drop.
+      const release = mock.fn();
+      rig.a.send(2, { ...messageOf(1, 2), release });
+      assert.equal(release.mock.callCount(), 0, "the answer was dropped");
       await rig.until(() => atB.length === 1);
       assert.equal(atB[0]!.message.request, 2);
       // After a restart, the brick is unknown until it has sent a message again.

@@ -6,6 +6,7 @@ import {
   noAccounts,
   sessionIdleMsMax,
 } from "../../../brick/cluster/records/accounts.ts";
+import { waitFor } from "../../../test/harness/wait-io.ts";
 import { hashPassword, secretHash } from "../accounts/secrets.ts";
 import { listenApiFront } from "../api-front-io.ts";
 import { requestBytesMax } from "../call-limits.ts";
@@ -154,9 +155,12 @@ test("an account's calls wait for their share, and a revocation ends those that 
     const statusOf = async (token: string, path: string) =>
       (await ask(path, { headers: { authorization: `Bearer ${token}` } })).status;
     const calls = Array.from({ length: runningCallsMax + 2 }, () => statusOf("a", "/v1/events"));
-    while (refresh.mock.callCount() < runningCallsMax) await sleep(10);
+    await waitFor("the share is used up", () => refresh.mock.callCount() >= runningCallsMax);
     assert.equal(await statusOf("b", "/v1/session"), 200);
-    while (queued.mock.callCount() <= calls.length) await sleep(10);
+    await waitFor("the other calls wait", () => {
+      assert.equal(refresh.mock.callCount(), runningCallsMax, "calls run beyond the share");
+      return queued.mock.callCount() > calls.length;
+    });
     stub.cluster.ok({ type: "removeApiToken", name: "a" });
     resolve(true);
     assert.equal((await Promise.all(calls)).filter((status) => status === 401).length, 2);

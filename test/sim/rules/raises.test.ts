@@ -79,6 +79,22 @@ test("third copies that do not fit leave hosts their space, until a brick is add
   assert.equal(shortOfCopies(cluster), null);
 });
 
+test("third copies leave hosts their space although the bricks' reports lag", async () => {
+  const { cluster } = await startFilled(3);
+  const nodes = cluster.bricks.map((brick) => cluster.node(brick));
+  for (const { gc } of nodes) {
+    const report = { ...gc.pressure(), storedBytes: 0 };
+    gc.pressure = () => report;
+  }
+  await cluster.submit({ type: "protectVolume", name, copies: 3 });
+  const freeShare = () =>
+    Math.min(...nodes.map(({ store }) => store.space().freeBytes / store.space().capacityBytes));
+  await cluster.until(() => freeShare() < growSlackMin);
+  await cluster.run(5000);
+  assert.ok(slackOf(cluster.state) >= growSlackMin, "the primaries see no reason to stop");
+  assert.ok(freeShare() > growSlackMin / 4, `${freeShare()}`);
+});
+
 test("a pinned copy that does not fit leaves hosts their space", async () => {
   const { cluster, other } = await startFilled(3);
   await cluster.submit({ type: "pinVolume", name, brick: 3 });
