@@ -195,7 +195,7 @@ test("if only a brick that is down has free space, writes wait for it instead of
 });
 
 /** Fills bricks 1 and 2 while brick 3 is down, and then the whole cluster. */
-async function fillUnevenly(pins: number[], options?: SimClusterOptions): Promise<SimCluster> {
+async function fillUnevenly(pins: number[], options?: SimClusterOptions) {
   const { cluster, host } = await startSmall(options);
   for (const [at, brick] of pins.entries()) {
     const { name } = at === 0 ? host : await cluster.volume(`on${brick}`);
@@ -212,11 +212,11 @@ async function fillUnevenly(pins: number[], options?: SimClusterOptions): Promis
   host.filledCount += count;
   await host.overfill();
   await host.verify();
-  return cluster;
+  return { cluster, filledBytes: host.filledCount * blockBytes };
 }
 
 test("if two bricks filled up while the third was down, data move there to make space", async () => {
-  assert.ok((await fillUnevenly([])).copiedBytes > 0);
+  assert.ok((await fillUnevenly([])).cluster.copiedBytes > 0);
 });
 
 test("a pinned copy does not keep data from moving to the last brick with space", async () => {
@@ -228,7 +228,10 @@ test("data move from a full brick to the last one with space on the same machine
 });
 
 test("data move to the last brick with space, also if it is larger than all others", async () => {
-  await fillUnevenly([], { capacitiesBytes: [1, 1, 2.5].map((size) => size * capacityBytes) });
+  const capacitiesBytes = [1, 1, 2.5].map((size) => size * capacityBytes);
+  const { filledBytes } = await fillUnevenly([], { capacitiesBytes });
+  // The large brick can take one copy of everything, and the two others share the second.
+  assert.ok(filledBytes >= 0.8 * 2 * capacityBytes, `refused at ${filledBytes / MiB} MiB`);
 });
 
 test("writes are refused once nothing more can move, and go on when the pin ends", async () => {
