@@ -50,7 +50,7 @@ import { Scrub } from "./upkeep/scrub.ts";
 import { SegmentCleaner } from "./upkeep/segment-cleaner.ts";
 import { SlotEvacuator } from "./upkeep/slot-evacuator.ts";
 
-/** The most damaged chunks that a replay reports. The scrub finds any others. */
+/** The most damaged chunks that a replay reports. `Refill` finds any others. */
 const damagedAtOpenMax = 4096;
 
 /** What `Store.open` has read and opened. */
