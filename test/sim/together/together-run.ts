@@ -9,7 +9,7 @@ import { drawCrashDials, drawMoreDials, quickened } from "../engine/fault-dials.
 import { FaultInjector } from "../engine/fault-plan.ts";
 import { ReleaseWatch } from "../engine/release-watch.ts";
 import { TwoSites } from "../mirrors/testing/two-sites.ts";
-import { brickSizes, neededShare, usableBytes } from "./needed-space.ts";
+import { brickSizes, neededShare, unconvertedShare, usableBytes } from "./needed-space.ts";
 import { type Feature, features, mirror, Operator, project } from "./operator.ts";
 import { untilIdle, untilJobsEnd } from "./work-ends.ts";
 
@@ -26,6 +26,8 @@ import { untilIdle, untilJobsEnd } from "./work-ends.ts";
 const filledShare = 0.7;
 /** From this share on status warns, and the operator adds a brick. Below it, writes must fit. */
 const warningShare = 0.8;
+/** From this share on there is too little space to convert data, so a code no longer helps. */
+const noConversionShare = 0.97;
 const requestCount = 16;
 const requestsMs = 24_000;
 /** A write may be refused this long after the reason has gone. */
@@ -169,7 +171,9 @@ class TogetherRun {
   }
 
   #isTooFull(): boolean {
-    const isTooFull = neededShare(this.#sites.bern.cluster) >= warningShare;
+    const { cluster } = this.#sites.bern;
+    const isTooFull =
+      neededShare(cluster) >= warningShare || unconvertedShare(cluster) >= noConversionShare;
     if (isTooFull) this.#mayRefuseUntilMs = this.#sites.clock.nowMs + refusalLateMs;
     return isTooFull;
   }
