@@ -203,6 +203,13 @@ export const machineMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/rules/machines.test.ts", [
     {
+      name: "machines: status overlooks data whose copies share a machine",
+      file: "control/health/bricks/domain-problems.ts",
+      text: "...[...stats.values()].flatMap(({ thinHolders }) => thinHolders),",
+      instead: "",
+      scenario: "once the other machines are full, status names the one that gets all copies",
+    },
+    {
       name: "machines: status names bricks without their machines",
       file: "control/health/problems.ts",
       text: "withMachineNames(facts.state, text);",

@@ -288,6 +288,8 @@ class Run {
       await world.runUntil(() => !this.#misfortune.isInFlight);
       await this.#cluster.settled();
       await world.runUntil(() => this.#active === 0, endedMsMax);
+      // With lost data, each of the following steps would wait until its time limit.
+      if (this.#violation !== null) return this.#violation;
       this.#convergence.end();
       await this.#cluster.settled();
       if (this.#codes !== null || this.#tenant !== null) this.#gc?.stopWriting();
@@ -501,6 +503,7 @@ class Run {
         const ok = await this.#readAtLast(reader, brick, sector);
         if (!ok) {
           this.#violation ??= `sector ${sector} cannot be read at the end, through brick ${brick}`;
+          return;
         }
       }
     }

@@ -105,6 +105,8 @@ export class Turnover {
     const mayLoseAll =
       beside.length > 1 &&
       machines.count(bricks) > 2 &&
+      // The last machine with space gets all copies of new data.
+      machines.open(this.#state) > 1 &&
       bricks.length - beside.length >= options.copies &&
       machines.weakness(this.#state, bricks) === null &&
       cluster.areVotesSettled();
