@@ -172,8 +172,10 @@ class TogetherRun {
 
   #isTooFull(): boolean {
     const { cluster } = this.#sites.bern;
-    const isTooFull =
-      neededShare(cluster) >= warningShare || unconvertedShare(cluster) >= noConversionShare;
+    // Conversions wait for a drain, which may leave them no space.
+    const isFilledByDrain =
+      "drain" in this.counts && unconvertedShare(cluster) >= noConversionShare;
+    const isTooFull = neededShare(cluster) >= warningShare || isFilledByDrain;
     if (isTooFull) this.#mayRefuseUntilMs = this.#sites.clock.nowMs + refusalLateMs;
     return isTooFull;
   }
