@@ -179,7 +179,7 @@ test("once the other machines are full, status names the one that gets all copie
     segmentBytes: MiB / 2,
   });
   const isTogether = () =>
-    readExtents(cluster).some(({ extent }) => cluster.machines.count(extent.holders) === 1);
+    [...readExtents(cluster)].some(({ extent }) => cluster.machines.count(extent.holders) === 1);
   while (!isTogether()) {
     await host.append(MiB / blockBytes);
     await cluster.run(1000);

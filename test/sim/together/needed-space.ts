@@ -49,6 +49,6 @@ export function unconvertedShare(cluster: SimCluster): number {
 
 function shareOf({ state }: SimCluster, bytesByChunk: ReadonlyMap<string, number>): number {
   const bricks = Object.values(state.bricks).filter(isLasting);
-  const totalBytes = bytesByChunk.values().reduce((sum, bytes) => sum + bytes, 0);
+  const totalBytes = [...bytesByChunk.values()].reduce((sum, bytes) => sum + bytes, 0);
   return totalBytes / (bricks.length * usableBytes);
 }
