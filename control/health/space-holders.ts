@@ -1,6 +1,7 @@
 import { keptVolumes } from "../../brick/cluster/cluster-state.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { counted, listText } from "../state/counted-text.ts";
+import { domainWithSurplus } from "./bricks/domain-problems.ts";
 import type { HealthInput } from "./health-input.ts";
 
 /**
@@ -24,6 +25,7 @@ export function spaceHolders(
   mapped: ReadonlyMap<number, number>,
 ): SpaceHolders {
   const parts = [
+    unevenDomains(facts),
     ...drains(facts),
     heldByDeleted(facts, mapped),
     heldBySnapshots(facts, mapped),
@@ -32,6 +34,15 @@ export function spaceHolders(
   return {
     what: parts.map(({ what }) => `; ${what}`).join(""),
     advice: [usual, ...parts.map(({ advice }) => advice)].join("; "),
+  };
+}
+
+function unevenDomains({ state }: HealthInput): SpaceHolders | null {
+  const name = domainWithSurplus(state);
+  if (name === null) return null;
+  return {
+    what: `${name} has most of the free space, but must not get all copies`,
+    advice: `put new bricks outside ${name}`,
   };
 }
 

@@ -6,7 +6,7 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { isOutOfSpace, isSpaceExhausted } from "../../brick/cluster/placement/full-bricks.ts";
 import { isLasting, writePlacement } from "../../brick/cluster/placement/placement.ts";
-import { copiesNeeded } from "../../brick/cluster/placement/redundancy.ts";
+import { canTakeWrite } from "../../brick/cluster/placement/redundancy.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import {
   copiesWritable,
@@ -39,7 +39,7 @@ export function spaceProblems(facts: HealthInput): Finding[] {
 /** Whether too few bricks have space for the volume's new data, so that writes wait or fail. */
 export function lacksSpace(state: ClusterState, volume: VolumeRecord): boolean {
   const isAnyFull = Object.values(state.bricks).some((brick) => brick.full && isLasting(brick));
-  return isAnyFull && writePlacement(state, volume.copies).size < copiesNeeded(state, volume);
+  return isAnyFull && !canTakeWrite(state, volume, writePlacement(state, volume.copies).bricks);
 }
 
 /** Reports volumes that cannot be written because too few bricks have space; null if none. */

@@ -203,13 +203,6 @@ export const machineMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/rules/machines.test.ts", [
     {
-      name: "machines: status overlooks data whose copies share a machine",
-      file: "control/health/bricks/domain-problems.ts",
-      text: "...[...stats.values()].flatMap(({ thinHolders }) => thinHolders),",
-      instead: "",
-      scenario: "once the other machines are full, status names the one that gets all copies",
-    },
-    {
       name: "machines: status names bricks without their machines",
       file: "control/health/problems.ts",
       text: "withMachineNames(facts.state, text);",
@@ -306,6 +299,129 @@ export const machineMutants: readonly Mutant[] = [
       text: "this.repeatBy(this.#rescanMs);",
       instead: "",
       scenario: "stuck and deferred work backs off, until something changes",
+    },
+  ]),
+  ...inFile("test/sim/rules/full-machines.test.ts", [
+    {
+      name: "full machines: status overlooks data whose copies share a machine",
+      file: "control/health/bricks/domain-problems.ts",
+      text: "...[...stats.values()].flatMap(({ thinHolders }) => thinHolders),",
+      instead: "",
+      scenario:
+        "a rebuild puts copies on one machine if nothing else has space, and status says so",
+    },
+    {
+      name: "full machines: the last one with space gets all copies",
+      file: "brick/cluster/placement/redundancy.ts",
+      text: "lacksSecondDomain(state, staying, copies, writingBricks(state).lasting)",
+      instead: "false",
+      scenario: "once only one machine has space, new data are refused, and its loss takes nothing",
+    },
+    {
+      name: "full machines: hosts wait for a pass onto one that has every chunk",
+      file: "brick/cluster/placement/fair-share.ts",
+      text: "isOneDomain ? strictOf! : levels[2]",
+      instead: "levels[2]",
+      scenario: "once only one machine has space, new data are refused, and its loss takes nothing",
+    },
+    {
+      name: "full machines: nothing moves to the last one with space",
+      file: "brick/cluster/placement/fair-share.ts",
+      text: "!isOneDomain && ",
+      instead: "",
+      scenario: "if the small machines filled up while the large one was down, data move there",
+    },
+    {
+      name: "full machines: deleted volumes stay while one has space",
+      file: "control/state/bricks/free-space.ts",
+      text: "areTooFew(state, withSpace, replicasWanted(state), bricks)",
+      instead: "withSpace.length < 2",
+      scenario: "a deleted volume makes way once only one machine has space",
+    },
+    {
+      name: "full machines: a drain may fill the small ones",
+      file: "control/api/space/space-needs.ts",
+      text: "isReduced ? protectedBytes(facts) : 0",
+      instead: "0",
+      scenario: "a drain that lacks space on a second machine is refused, or waits",
+    },
+    {
+      name: "full machines: a drain brings copies together",
+      file: "brick/upkeep/repair/repair-plan.ts",
+      text: "needsDrainingCopy(state, [...holders, ...missing], copies)",
+      instead: "false",
+      scenario: "a drain that lacks space on a second machine is refused, or waits",
+    },
+    {
+      name: "full machines: hosts refill a draining brick",
+      file: "brick/cluster/placement/redundancy.ts",
+      text: "bricks.filter((brick) => stays(state, brick))",
+      instead: "bricks",
+      scenario: "a drain that lacks space on a second machine is refused, or waits",
+    },
+    {
+      name: "full machines: a drain and rebalancing wait for each other",
+      file: "brick/cluster/placement/fair-share.ts",
+      text: "({ pressure }) => pressure",
+      instead: "({ moving, pressure }) => moving || pressure",
+      scenario: "a drain ends even if other data must first move to the large machine",
+    },
+    {
+      name: "full machines: a second copy joins the first",
+      file: "brick/upkeep/repair/raise-plan.ts",
+      text: " || isUnsafe(task)",
+      instead: "",
+      scenario: "a second copy waits rather than join the first on its machine",
+    },
+    {
+      name: "full machines: a small second one stops the writes",
+      file: "brick/cluster/placement/failure-domain.ts",
+      text: "countOf(present, it) > 2 && ",
+      instead: "",
+      scenario: "a small second machine does not stop the writes of the first, and status warns",
+    },
+  ]),
+  ...inFile("brick/upkeep/repair/repair-plan.test.ts", [
+    {
+      name: "full machines: a surplus copy ends a drain early",
+      file: "brick/cluster/placement/redundancy.ts",
+      text: "if (needsDrainingCopy(state, holders, copies)) return true;",
+      instead: "",
+      scenario:
+        "a draining brick keeps the only copy on a second machine, and lost ones are still made",
+    },
+    {
+      name: "full machines: a draining brick loses its copy while it is down",
+      file: "brick/upkeep/repair/repair-plan.ts",
+      text: "!sources.includes(brick)",
+      instead: "false",
+      scenario:
+        "a draining brick keeps the only copy on a second machine, and lost ones are still made",
+    },
+  ]),
+  ...inFile("brick/upkeep/gc/mark-page.test.ts", [
+    {
+      name: "full machines: a draining brick's needed copy counts as surplus",
+      file: "brick/upkeep/gc/mark-page.ts",
+      text: "needsDrainingCopy(state, [...named, ...draining], copies)",
+      instead: "false",
+      scenario: "a chunk's only copy on a second machine is never dropped as surplus",
+    },
+  ]),
+  ...inFile("test/sim/api/fit.test.ts", [
+    {
+      name: "full machines: a restore may fill the small ones",
+      file: "control/api/space/space-needs.ts",
+      text: "code.copies > 1 ? dataBytes : 0",
+      instead: "0",
+      scenario: "a second copy or a restore is refused if only one machine has the space for it",
+    },
+    {
+      name: "full machines: a second copy is accepted without space for it",
+      file: "control/api/space/space-needs.ts",
+      text: "old.copies === 1 && next.copies > 1",
+      instead: "false",
+      scenario: "a second copy or a restore is refused if only one machine has the space for it",
     },
   ]),
 ];

@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, type ClusterState, isReachable } from "../cluster-state.ts";
 import { noPressure, slackBytesOf } from "../space-pressure.ts";
-import { writableBytes } from "./fill-weights.ts";
+import { secondDomainBytes, writableBytes } from "./fill-weights.ts";
 import { leavingForSpace } from "./full-bricks.ts";
 import { isLasting } from "./placement.ts";
 
@@ -47,9 +47,15 @@ export class ClusterDebt {
         this.#shares.set(brick, shares.set(primary, (shares.get(primary) ?? 0) + 1 / seats.length));
       }
     }
-    const slacks = this.#bricks.filter(isLasting).map((brick) => Math.max(0, slackBytesOf(brick)));
-    const copies = Math.min(2, slacks.length);
-    const spareBytes = copies * writableBytes(slacks, copies) + this.#sum(reportedDebt);
+    const slacks = new Map(
+      this.#bricks.filter(isLasting).map((it) => [it.number, Math.max(0, slackBytesOf(it))]),
+    );
+    const copies = Math.min(2, slacks.size);
+    const fitBytes = Math.min(
+      writableBytes([...slacks.values()], copies),
+      secondDomainBytes(state, slacks),
+    );
+    const spareBytes = copies * fitBytes + this.#sum(reportedDebt);
     const capacityBytes = this.#sum((brick) => brick.capacityBytes);
     this.#budgetBytes = Math.min(capacityShareMax * capacityBytes, spareBytes / 2);
   }

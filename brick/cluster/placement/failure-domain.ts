@@ -27,6 +27,13 @@ interface Domains {
   readonly isShared: boolean;
   /** The failure domains if they are shared, then the machines if those divide them further. */
   readonly tiers: readonly Tier[];
+  /**
+   * The domains of which none may get all copies for lack of space: racks, or else machines. There
+   * must be three, of which two keep data. With only two there is no quorum to protect, and a small
+   * second machine must not stop the writes of the first. Null if there are no such domains, or if
+   * each has one brick, so that counting copies is enough.
+   */
+  readonly strictOf: DomainOf | null;
 }
 
 /** Cached by the state's immutable `bricks` table, because every write needs it. */
@@ -67,7 +74,11 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   const tiers = isShared ? [{ of, count }] : [];
   const machines = { of: levels[1], count: countOf(lasting, levels[1]) };
   if (count < machines.count && machines.count < lasting.length) tiers.push(machines);
-  return { levels, of, count, isShared, tiers };
+  const present = members.filter(({ status }) => status !== "failed" && status !== "joining");
+  const dataBricks = present.filter(({ spare }) => !spare);
+  const strict = levels.find((it) => countOf(present, it) > 2 && countOf(lasting, it) > 1);
+  const strictOf = strict && countOf(dataBricks, strict) < dataBricks.length ? strict : null;
+  return { levels, of, count, isShared, tiers, strictOf };
 }
 
 /** The domains that each take one of so many copies: machines, if there are too few racks. */
@@ -137,6 +148,40 @@ export function domainCount(
   of = domainsOf(state).of,
 ): number {
   return new Set(bricks.map(of)).size;
+}
+
+/**
+ * Whether `holders` span fewer than two of the domains of `strictOf`, although the `available`
+ * bricks span two. Writes are refused rather than accept that, and drains and raises wait.
+ */
+export function lacksSecondDomain(
+  state: ClusterState,
+  holders: readonly BrickNumber[],
+  copies: number,
+  available: readonly BrickNumber[],
+): boolean {
+  const of = domainsOf(state).strictOf;
+  if (of === null || copies < 2) return false;
+  const areApart = (bricks: readonly BrickNumber[]) =>
+    bricks.some((brick) => of(brick) !== of(bricks[0]!));
+  return !areApart(holders) && areApart(available);
+}
+
+/** Whether `some` of `all` bricks are too few for the copies, or lack a second failure domain. */
+export function areTooFew(
+  state: ClusterState,
+  some: readonly BrickRecord[],
+  copies: number,
+  all: readonly BrickRecord[],
+): boolean {
+  return (
+    some.length < Math.min(copies, all.length) ||
+    lacksSecondDomain(state, numbersOf(some), copies, numbersOf(all))
+  );
+}
+
+export function numbersOf(bricks: readonly BrickRecord[]): BrickNumber[] {
+  return bricks.map(({ number }) => number);
 }
 
 /** Whether the bricks that hold the copies span fewer racks or machines than they could. */

@@ -9,6 +9,7 @@ import {
   widenedVolumes,
 } from "../cluster-state.ts";
 import { widthOf } from "../volume-codes.ts";
+import { domainsOf, lacksSecondDomain, numbersOf } from "./failure-domain.ts";
 import { isLargeDomain, isLasting, isOpenForUpkeep } from "./placement.ts";
 
 /** Rebalancing stops once a brick's used fraction is within this of the others' average. */
@@ -36,20 +37,29 @@ export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
 export function strandedBricks(state: ClusterState): BrickRecord[] {
   const all = Object.values(state.bricks);
   if (state.rebalance === "off" || !all.some(({ full }) => full)) return [];
-  if (all.some(({ moving, pressure }) => moving || pressure?.outOfSpace)) return [];
+  if (all.some(({ pressure }) => pressure?.outOfSpace)) return [];
   const volumes = Object.values(state.volumes);
   if (widenedVolumes(state).length > 0) return [];
   const copies = volumes.reduce((most, volume) => Math.max(most, volume.copies), 0);
   const lasting = all.filter(isLasting);
   const withSpace = lasting.filter(({ full }) => !full);
-  if (withSpace.length >= copies) return [];
-  // A large brick has space left even with a copy or fragment of every chunk, and hosts would wait
-  // for a pass in vain. The widest volume gives the fewest bytes that such a brick can have.
+  const isOneDomain = lacksSecondDomain(state, numbersOf(withSpace), copies, numbersOf(lasting));
+  // Drains and rebuilds go first. But a drain may itself wait for space in a second domain.
+  if (!isOneDomain && (withSpace.length >= copies || all.some(({ moving }) => moving))) return [];
+  // A large brick or domain has space left even with a part of every chunk, and hosts would wait
+  // for a pass in vain. The widest volume gives the fewest bytes that it can then have.
   const width = volumes.reduce((widest, volume) => Math.max(widest, widthOf(volume)), 1);
-  const wholeCopyBytesMin = lasting.reduce((sum, { usedBytes }) => sum + usedBytes, 0) / width;
-  const mayHaveEveryChunk = (brick: BrickRecord) =>
-    isLargeDomain([brick], lasting, copies) &&
-    brick.usedBytes >= wholeCopyShare * wholeCopyBytesMin;
+  const usedBytesOf = (some: BrickRecord[]) => some.reduce((sum, it) => sum + it.usedBytes, 0);
+  const wholeCopyBytesMin = usedBytesOf(lasting) / width;
+  const { strictOf, levels } = domainsOf(state);
+  const of = isOneDomain ? strictOf! : levels[2];
+  const mayHaveEveryChunk = (brick: BrickRecord) => {
+    const group = lasting.filter(({ number }) => of(number) === of(brick.number));
+    return (
+      isLargeDomain(group, lasting, copies) &&
+      usedBytesOf(group) >= wholeCopyShare * wholeCopyBytesMin
+    );
+  };
   return withSpace.filter((brick) => isBelowShare(state, brick) && !mayHaveEveryChunk(brick));
 }
 

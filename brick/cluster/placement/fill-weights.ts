@@ -1,6 +1,6 @@
 import type { BrickNumber } from "../../sizes.ts";
-import type { ClusterState } from "../cluster-state.ts";
-import { domainsFor } from "./failure-domain.ts";
+import { brickOf, type ClusterState } from "../cluster-state.ts";
+import { type DomainOf, domainsFor, domainsOf, isLasting } from "./failure-domain.ts";
 
 /** Space that new chunks may take on a brick. */
 export interface Space {
@@ -34,22 +34,51 @@ export function writableBytes(freeBytes: readonly number[], copies: number): num
 /**
  * The most that can be written, given each brick's free bytes. Copies go to different failure
  * domains until too few of those have space, so small domains fill up first. After that, the space
- * left in large domains takes several copies.
+ * left in large domains takes several copies, within `secondDomainBytes`. `freeBytes` must list
+ * full bricks too, because a domain that it leaves out counts as down.
  */
 export function writableBytesOn(
   state: ClusterState,
   freeBytes: ReadonlyMap<BrickNumber, number>,
   copies: number,
 ): number {
-  const of = domainsFor(state, copies);
-  const spaces = [...freeBytes].map(([number, bytes]) => ({ number, bytes, domain: of(number) }));
+  const spaces = spacesIn(domainsFor(state, copies), freeBytes);
   const domains = bytesByDomain(spaces);
   const apartBytes = writableBytes([...domains.values()], copies);
-  const left = spaces.map(({ bytes, domain }) => {
-    const domainBytes = domains.get(domain)!;
-    return domainBytes <= apartBytes ? 0 : bytes - (apartBytes * bytes) / domainBytes;
+  const left = new Map(
+    spaces.map(({ number, bytes, domain }) => {
+      const domainBytes = domains.get(domain)!;
+      return [number, domainBytes <= apartBytes ? 0 : bytes - (apartBytes * bytes) / domainBytes];
+    }),
+  );
+  const limitOf = (free: typeof freeBytes) =>
+    copies < 2 ? Number.POSITIVE_INFINITY : secondDomainBytes(state, free);
+  const togetherBytes = Math.min(writableBytes([...left.values()], copies), limitOf(left));
+  // With fewer racks than copies, `apartBytes` counts machines, and may exceed the limit too.
+  return Math.min(apartBytes + togetherBytes, limitOf(freeBytes));
+}
+
+/**
+ * The bytes of these bricks outside their largest failure domain. Every chunk needs a copy there,
+ * so this limits the data. Infinite without `strictOf`, or if only one domain takes part in writes.
+ */
+export function secondDomainBytes(
+  state: ClusterState,
+  bytesByBrick: ReadonlyMap<BrickNumber, number>,
+): number {
+  const { strictOf } = domainsOf(state);
+  if (strictOf === null) return Number.POSITIVE_INFINITY;
+  const lasting = spacesIn(strictOf, bytesByBrick).filter(({ number }) => {
+    const brick = brickOf(state, number);
+    return brick !== undefined && isLasting(brick) && !brick.pressure?.outOfSpace;
   });
-  return apartBytes + writableBytes(left, copies);
+  const [, ...smaller] = [...bytesByDomain(lasting).values()].sort((a, b) => b - a);
+  if (smaller.length === 0) return Number.POSITIVE_INFINITY;
+  return Math.floor(smaller.reduce((sum, bytes) => sum + bytes, 0));
+}
+
+function spacesIn(of: DomainOf, bytesByBrick: ReadonlyMap<BrickNumber, number>): Space[] {
+  return [...bytesByBrick].map(([number, bytes]) => ({ number, bytes, domain: of(number) }));
 }
 
 function bytesByDomain(spaces: readonly Space[]): Map<string, number> {

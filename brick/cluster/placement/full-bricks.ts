@@ -1,6 +1,7 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
 import { isSpaceComing } from "../space-freed.ts";
+import { areTooFew } from "./failure-domain.ts";
 import { isAllMoved, strandedBricks } from "./fair-share.ts";
 import { isLasting } from "./placement.ts";
 
@@ -73,8 +74,8 @@ function mayRebalanceFreeSpace(state: ClusterState): boolean {
 }
 
 /**
- * Whether too few bricks have space for this many copies. A brick that is down counts with its free
- * space, and so does a full brick that is still reclaiming garbage.
+ * Whether too few bricks or failure domains have space for this many copies. A brick that is down
+ * counts with its free space, and so does a full brick that is still reclaiming garbage.
  */
 export function areBricksFull(state: ClusterState, copies: number): boolean {
   const lasting = Object.values(state.bricks).filter(isLasting);
@@ -84,7 +85,7 @@ export function areBricksFull(state: ClusterState, copies: number): boolean {
   const hopeful = counted.filter((brick) => {
     return !brick.full || (isReachable(brick) && brick.pressure?.reclaiming === true);
   });
-  return hopeful.length < Math.min(copies, counted.length);
+  return areTooFew(state, hopeful, copies, counted);
 }
 
 /**

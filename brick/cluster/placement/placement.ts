@@ -55,6 +55,8 @@ interface Candidate {
  * 1) is a hash of key and brick: a brick then comes first in proportion to its weight.
  */
 export class Placement {
+  /** Its bricks, in no particular order. */
+  readonly bricks: readonly BrickNumber[];
   readonly #candidates: Candidate[];
   readonly #ring: readonly Candidate[];
   readonly #domainCount: number;
@@ -74,6 +76,7 @@ export class Placement {
       return { ...known, last, first: number === first, score: 0 };
     });
     this.#ring = this.#candidates.toSorted((a, b) => ringPlaceOf(a.number) - ringPlaceOf(b.number));
+    this.bricks = this.#ring.map(numberOf);
     this.#domainCount = new Set(this.#candidates.map(domainOf)).size;
     this.#someLast = this.#candidates.some(({ last }) => last);
   }
@@ -84,7 +87,7 @@ export class Placement {
 
   /** Its bricks except these, in no particular order. */
   without(bricks: readonly BrickNumber[]): BrickNumber[] {
-    return this.#ring.map(numberOf).filter((number) => !bricks.includes(number));
+    return this.bricks.filter((number) => !bricks.includes(number));
   }
 
   /**
@@ -254,7 +257,7 @@ export function localCopyPlacement(
 }
 
 /**
- * A failure domain with more than its part of the capacity takes several copies of a chunk once the
+ * A failure domain with more than its part of the capacity may take several copies of a chunk once
  * others are full. That needs space on several of its bricks, so they must fill evenly.
  */
 function isAheadInLargeDomain(state: ClusterState, brick: BrickRecord, copies: number): boolean {

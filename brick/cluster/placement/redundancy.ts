@@ -1,12 +1,15 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { isPastBranch, ownBranch } from "../branch-numbers.ts";
 import { type Branches, type Copies, liveGeneration, type PinnedCopy } from "../branches.ts";
-import { type ClusterState, isReachable } from "../cluster-state.ts";
+import { brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
 import {
   areTogether,
   domainCount,
   domainsOf,
   inOtherDomains,
+  isLasting,
+  lacksSecondDomain,
+  numbersOf,
   spreadOverDomains,
 } from "./failure-domain.ts";
 import { leavingForSpace } from "./full-bricks.ts";
@@ -138,10 +141,22 @@ export function isShort(
   if (!domainsOf(state).isShared) return false;
   const staying = holders.filter((brick) => stays(state, brick));
   if (!areTogether(state, staying, copies)) return false;
+  if (needsDrainingCopy(state, holders, copies)) return true;
   const open = Object.values(state.bricks).flatMap((brick) =>
     takesNew(brick) ? brick.number : [],
   );
   return inOtherDomains(state, staying, copies, open).length > 0;
+}
+
+/** Whether draining bricks have the only copies outside one failure domain, and must keep them. */
+export function needsDrainingCopy(
+  state: ClusterState,
+  holders: readonly BrickNumber[],
+  copies: number,
+): boolean {
+  const staying = holders.filter((brick) => stays(state, brick));
+  const draining = holders.filter((brick) => brickOf(state, brick)?.status === "draining");
+  return lacksSecondDomain(state, staying, copies, [...staying, ...draining]);
 }
 
 /** The volume's pinned brick, if it lacks a chunk that a host writes and can take it now. */
@@ -162,20 +177,52 @@ export function copiesPossible({ bricks }: ClusterState): number {
   return Object.values(bricks).filter(({ status, spare }) => status !== "removed" && !spare).length;
 }
 
-/** Caches `writingCount` for each version of the brick list, because every write needs it. */
-const writingCounts = new WeakMap<ClusterState["bricks"], number>();
+/** Caches `writingBricks` for each version of the brick list, because every write needs it. */
+const knownWriting = new WeakMap<
+  ClusterState["bricks"],
+  Record<"all" | "lasting", BrickNumber[]>
+>();
 
-/** Counts the reachable bricks, except spares and those leaving because their disk is full. */
-export function writingCount(state: ClusterState): number {
-  const known = writingCounts.get(state.bricks);
-  if (known !== undefined) return known;
-  const leaving = leavingForSpace(state);
-  let count = 0;
-  for (const brick of Object.values(state.bricks)) {
-    if (isReachable(brick) && !brick.spare && !leaving.has(brick.number)) count += 1;
+/** The reachable bricks, except spares and those leaving because their file system is full. */
+function writingBricks(state: ClusterState) {
+  let writing = knownWriting.get(state.bricks);
+  if (writing === undefined) {
+    const leaving = leavingForSpace(state);
+    const all = Object.values(state.bricks).filter(
+      (brick) => isReachable(brick) && !brick.spare && !leaving.has(brick.number),
+    );
+    writing = { all: numbersOf(all), lasting: numbersOf(all.filter(isLasting)) };
+    knownWriting.set(state.bricks, writing);
   }
-  writingCounts.set(state.bricks, count);
-  return count;
+  return writing;
+}
+
+/** Counts the bricks that take part in writes, including those at their capacity. */
+export function writingCount(state: ClusterState): number {
+  return writingBricks(state).all.length;
+}
+
+/** Whether a write to just these bricks would be in one failure domain, while another is up. */
+export function isWriteUnsafe(
+  state: ClusterState,
+  bricks: readonly BrickNumber[],
+  copies: number,
+): boolean {
+  if (domainsOf(state).strictOf === null) return false;
+  // A draining brick could not get rid of its copy again.
+  const staying = bricks.filter((brick) => stays(state, brick));
+  return lacksSecondDomain(state, staying, copies, writingBricks(state).lasting);
+}
+
+/** Whether these bricks offer the copies and the failure domains that a write must get now. */
+export function canTakeWrite(
+  state: ClusterState,
+  volume: { copies: number; degradedWrites: boolean },
+  bricks: readonly BrickNumber[],
+): boolean {
+  return (
+    bricks.length >= copiesNeeded(state, volume) && !isWriteUnsafe(state, bricks, volume.copies)
+  );
 }
 
 /**

@@ -220,6 +220,9 @@ function namedAfter(state: ClusterState, holders: number[], pins: number[] = [])
 test("a chunk's only copy on a second machine is never dropped as surplus", () => {
   assert.ok(namedAfter(withLayout(stateOf(4, [4]), "aaab"), [1, 2, 3, 4]).includes(4));
   assert.deepEqual(namedAfter(withLayout(stateOf(3), "aab"), [1, 2, 3], [1, 2]), [1, 2, 3]);
+  const state = withLayout(stateOf(5), "aaabc");
+  const bricks = { ...state.bricks, 4: { ...state.bricks[4]!, status: "draining" as const } };
+  assert.ok(namedAfter({ ...state, bricks }, [1, 2, 3, 4]).includes(4));
 });
 
 test("a correction never names more bricks than a record can hold", () => {

@@ -4,7 +4,7 @@ import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import { inOtherDomains } from "../../cluster/placement/failure-domain.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
-import { compare } from "../../cluster/placement/redundancy.ts";
+import { compare, needsDrainingCopy } from "../../cluster/placement/redundancy.ts";
 import { holdersMax } from "../../map/table/grain.ts";
 import type { StoredPart } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -150,6 +150,10 @@ export class MarkPage {
         named.push(...away.filter((brick) => pins.has(brick)));
         // Also keep a down brick listed if it has the only copy in another failure domain.
         named.push(...inOtherDomains(state, named, copies, away));
+        const draining = having.filter(
+          (brick) => holders.has(brick) && brickOf(state, brick)?.status === "draining",
+        );
+        if (needsDrainingCopy(state, [...named, ...draining], copies)) named.push(...draining);
         // Records that share a chunk may together need more bricks than one of them can name.
         if (named.length <= holdersMax)
           found.push({ key, owner, holders: named, surplus: surplus.length });

@@ -1,7 +1,11 @@
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
 import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
-import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
+import {
+  copiesFor,
+  isWriteUnsafe,
+  type RecordRedundancy,
+} from "../../cluster/placement/redundancy.ts";
 import { mayGrowOn } from "../../cluster/placement/slack.ts";
 import { codeObstacle } from "../../cluster/volume-codes.ts";
 import type { Extent } from "../../map/table/grain.ts";
@@ -75,7 +79,9 @@ export function planRedundancy(
   if (isLeftToCoder(extent)) return [{ blockedBytes: 0 }];
   // Each fragment has a task of its own, while one task makes all copies.
   const blockedBytes = partBytesOf(extent) * (extent.dataFragments ? 1 : copies - copiesMade);
+  const isUnsafe = ({ kept, targets }: RepairTask) =>
+    extent.dataFragments === undefined && isWriteUnsafe(state, [...kept, ...targets], copies);
   return plan(copies, (brick) => mayGrowOn(state, brick)).map((task) =>
-    task === "stuck" ? { blockedBytes } : task,
+    task === "stuck" || isUnsafe(task) ? { blockedBytes } : task,
   );
 }

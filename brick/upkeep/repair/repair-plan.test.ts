@@ -260,3 +260,21 @@ test("copies on one machine are spread to others if possible, and pinned copies 
   assert.equal(spread("aaabb", [1, 2, 4]), undefined);
   assert.equal(spread("aaabbc", [1, 2, 3]), "abc");
 });
+
+test("a draining brick keeps the only copy on a second machine, and lost ones are still made", () => {
+  const stateWith = (reachable: boolean) => {
+    const others: Facts[] = [
+      { status: "up", full: true },
+      { status: "draining", reachable },
+    ];
+    return withLayout(stateOf("up", "up", "up", ...others, "failed"), "aaabcd");
+  };
+  for (const state of [stateWith(true), stateWith(false)]) {
+    assert.equal(plan(state, [1, 5]), "stuck");
+    assert.equal(plan(state, [1, 2, 5]), "stuck");
+    assert.equal(taskOf(state, [1, 6]).full, true);
+  }
+  const { targets, full } = taskOf(stateWith(true), [1, 5, 6], 3);
+  assert.deepEqual([targets.length, full], [1, false]);
+  assert.equal(plan(stateWith(false), [1, 5, 6], 3), "stuck");
+});

@@ -8,7 +8,12 @@ import {
 } from "../../cluster/cluster-state.ts";
 import { domainsOf, isLasting } from "../../cluster/placement/failure-domain.ts";
 import { repairPlacement, stays, takesNew } from "../../cluster/placement/placement.ts";
-import { compare, isShort, type Redundancy } from "../../cluster/placement/redundancy.ts";
+import {
+  compare,
+  isShort,
+  needsDrainingCopy,
+  type Redundancy,
+} from "../../cluster/placement/redundancy.ts";
 import { type Extent, hasStoredChunk, holdersMax } from "../../map/table/grain.ts";
 import { copyBytesOf, formKeyOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -119,7 +124,14 @@ function planChunk(
   );
   // Pinned bricks that lack the chunk are preferred, but filling them is not repair's work.
   const wanted = { copies, pins: pins.filter((pin) => staying.includes(pin)) };
-  const { missing: targets, surplus } = compare(state, wanted, ranked, open.filter(mayTake));
+  const { missing, surplus } = compare(state, wanted, ranked, open.filter(mayTake));
+  let targets = missing;
+  if (needsDrainingCopy(state, [...holders, ...missing], copies)) {
+    // Stay one copy short: an incomplete task keeps draining bricks in the map, if they are up.
+    const draining = holders.filter((brick) => brickOf(state, brick)?.status === "draining");
+    if (draining.some((brick) => !sources.includes(brick))) return "stuck";
+    targets = missing.slice(0, Math.max(0, copies - 1 - staying.length));
+  }
   if (targets.length === 0 || sources.length === 0) return "stuck";
   const kept = staying.filter((brick) => !surplus.includes(brick));
   assert(kept.length + targets.length >= Math.min(copies, staying.length), "repair loses no copy");

@@ -1,8 +1,9 @@
 import { isPastBranch, ownBranch } from "../../cluster/branch-numbers.ts";
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { numbersOf } from "../../cluster/placement/failure-domain.ts";
 import { isPinOpen } from "../../cluster/placement/pins.ts";
-import { redundancyOf, writingCount } from "../../cluster/placement/redundancy.ts";
+import { isWriteUnsafe, redundancyOf, writingCount } from "../../cluster/placement/redundancy.ts";
 import { canCodeNow, changesForm } from "../../cluster/volume-codes.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
@@ -245,6 +246,7 @@ function canStore(state: ClusterState, task: RewriteTask): boolean {
   const mayTake = bricksWithSpaceFor(state, task);
   if (task.dataFragments !== undefined) return canCodeNow(state, task, mayTake);
   const withSpace = Object.values(state.bricks).filter(({ number }) => mayTake(number));
+  if (isWriteUnsafe(state, numbersOf(withSpace), task.copies)) return false;
   const arePinsOpen = task.pins.every((pin) => isPinOpen(state, pin) && mayTake(pin));
   return task.copies <= Math.min(writingCount(state), withSpace.length) && arePinsOpen;
 }

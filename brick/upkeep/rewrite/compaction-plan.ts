@@ -8,8 +8,9 @@ import {
 } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
 import { isInWritePath } from "../../cluster/placement/bypass.ts";
+import { numbersOf } from "../../cluster/placement/failure-domain.ts";
 import { stays, takesNew } from "../../cluster/placement/placement.ts";
-import { copiesNeeded, type Redundancy } from "../../cluster/placement/redundancy.ts";
+import { canTakeWrite, copiesNeeded, type Redundancy } from "../../cluster/placement/redundancy.ts";
 import { slackBytesOf } from "../../cluster/space-pressure.ts";
 import { isAsWritten } from "../../map/table/grain.ts";
 import type { Debt } from "../../map/table/grain-splice.ts";
@@ -101,7 +102,8 @@ export function planCompaction(
  * includes hidden bytes, and their estimate does not know what is shared.
  */
 export function hasSlackFor(state: ClusterState, copies: number): boolean {
-  return Object.values(state.bricks).filter(hasSlack).length >= copies;
+  const bricks = numbersOf(Object.values(state.bricks).filter(hasSlack));
+  return canTakeWrite(state, { copies, degradedWrites: false }, bricks);
 }
 
 /** Reports lag behind the copies in flight, so a brick needs a margin beyond its reserve. */

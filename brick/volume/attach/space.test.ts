@@ -15,6 +15,18 @@ test("a failure domain that must hold a copy of every chunk limits the free spac
   assert.equal(Math.round(1000 * freeWith(2)), 2000);
 });
 
+test("of three failure domains, the largest one's surplus is free only for single copies", () => {
+  const cluster = makeCluster(1);
+  const { capacityBytes } = cluster.state.bricks["1"]!;
+  const free = () =>
+    [1, 2].map((copies) => spaceOf(cluster.state, { copies }, 0).freeBytes / capacityBytes);
+  for (const brick of [1, 2]) cluster.setBrick(brick, { domain: "two disks" });
+  cluster.setBrick(3, { full: true });
+  assert.deepEqual(free(), [3, 1]);
+  cluster.setBrick(4, { full: true });
+  assert.deepEqual(free(), [2, 0]);
+});
+
 test("a cluster with fewer bricks than copies has free space", () => {
   const cluster = makeCluster(1);
   for (const brick of [2, 3, 4]) cluster.setBrick(brick, { status: "removed" });

@@ -24,7 +24,7 @@ export function spaceOf(
     poolBytes += brick.capacityBytes;
     poolUsedBytes += brick.usedBytes;
     if (brick.capacityBytes > 0) brickCount += 1;
-    if (brick.status !== "up" || !isReachable(brick) || brick.full) continue;
+    if (brick.status !== "up" || !isReachable(brick)) continue;
     free.set(brick.number, freeBytesOf(brick));
   }
   // A cluster with fewer bricks than copies, as a small second site, keeps one on each.

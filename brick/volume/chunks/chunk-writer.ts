@@ -21,9 +21,16 @@ import {
   localCopyPlacement,
   type Placement,
   reservePlacement,
+  stays,
   writePlacement,
 } from "../../cluster/placement/placement.ts";
-import { copiesNeeded, missingPin, writingCount } from "../../cluster/placement/redundancy.ts";
+import {
+  canTakeWrite,
+  copiesNeeded,
+  isWriteUnsafe,
+  missingPin,
+  writingCount,
+} from "../../cluster/placement/redundancy.ts";
 import { runSlots, slotBytes } from "../../log/slot-table.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
@@ -240,10 +247,10 @@ export class ChunkWriter {
   #advance(storing: Storing): void {
     if (storing.ended || this.#window.isWaiting(storing)) return;
     const state = this.#context.state();
-    const needed = copiesNeeded(state, storing.volume());
+    const volume = storing.volume();
     const pin = this.#missingPin(storing);
     const isEnough = (bricks: readonly BrickNumber[]) =>
-      bricks.length >= needed && !this.#lacksDomain(storing, bricks);
+      canTakeWrite(state, volume, bricks) && !this.#lacksDomain(storing, bricks);
     if (isEnough(storing.stored) && pin === null) {
       this.#end(storing);
       storing.done({ ok: true, holders: storing.stored, gcEpoch: storing.gcEpoch });
@@ -254,14 +261,15 @@ export class ChunkWriter {
     }
     const expected = this.#expected(storing);
     // Do not start if too few bricks have space: the partial copies would only be garbage.
-    const isHopeless = storing.asked.length === 0 && this.#placementOf(storing).size < needed;
+    const isHopeless =
+      storing.asked.length === 0 && !canTakeWrite(state, volume, this.#placementOf(storing).bricks);
     while (!isEnough(expected) && !isHopeless) {
       const next = this.#nextBrick(storing, expected);
       if (next === null) break;
       this.#ask(storing, next);
       expected.push(next);
     }
-    if (!isEnough(expected)) this.#exhausted(storing, needed);
+    if (!isEnough(expected)) this.#exhausted(storing, copiesNeeded(state, volume));
     else if (pin !== null && storing.isLate()) this.#askAgainSoon(storing);
   }
 
@@ -276,8 +284,8 @@ export class ChunkWriter {
   }
 
   /**
-   * Whether these bricks span too few failure domains. The write waits for a slow domain. Copies
-   * share a domain only if the others are down or full, and repair separates them later.
+   * Whether these bricks leave out a failure domain that could take a copy. The write waits for a
+   * slow domain. It does without one that is down or full, as far as `canTakeWrite` allows.
    */
   #lacksDomain(storing: Storing, holders: readonly BrickNumber[]): boolean {
     const state = this.#context.state();
@@ -325,16 +333,21 @@ export class ChunkWriter {
   #nextBrick(storing: Storing, expected: readonly BrickNumber[]): BrickNumber | null {
     const { health, platform } = this.#context;
     const nowMs = platform.clock.nowMs();
+    const state = this.#context.state();
+    const { copies } = storing.volume();
     let slow: BrickNumber | null = null;
     let order = this.#orderOf(storing);
     if (this.#lacksDomain(storing, expected)) {
       const open = order.filter((brick) => !refusersOf(storing).includes(brick));
-      order = inOtherDomains(this.#context.state(), expected, storing.volume().copies, open);
+      order = inOtherDomains(state, expected, copies, open);
+    } else if (isWriteUnsafe(state, expected, copies) && expected.some((it) => stays(state, it))) {
+      // If the other domains have refused, ask nobody: more copies here would only be garbage.
+      order = order.filter((brick) => !isWriteUnsafe(state, [...expected, brick], copies));
     }
     for (const brick of order) {
       if (storing.stored.includes(brick)) continue;
       if (storing.asked.some((asked) => asked.brick === brick)) continue;
-      const { isBypassed } = brickOf(this.#context.state(), brick)!;
+      const { isBypassed } = brickOf(state, brick)!;
       if (!isBypassed && !health.isSlow(brick, nowMs)) return brick;
       slow ??= brick;
     }

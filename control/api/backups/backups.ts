@@ -34,7 +34,7 @@ import {
 import { timeOf } from "../resources/fields.ts";
 import { selectionView } from "../snapshots/selectors.ts";
 import { checkFit } from "../space/fit.ts";
-import { restoreNeed } from "../space/space-needs.ts";
+import { restoreDomainNeed, restoreNeed } from "../space/space-needs.ts";
 import {
   createVolume,
   limitsAsked,
@@ -233,6 +233,7 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   if (!request.force) {
     await checkFit(admin, `restore volume ${name}`, (facts) => [
       restoreNeed(facts, form, dataBytes),
+      restoreDomainNeed(facts, form, dataBytes),
     ]);
   }
   const restore = { repository: repository.id, digest, backup, dataBytes };

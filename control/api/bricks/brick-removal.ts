@@ -5,7 +5,7 @@ import { previewCommand } from "../../state/committed-entry.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { checkFit } from "../space/fit.ts";
-import { drainNeed } from "../space/space-needs.ts";
+import { drainDomainNeed, drainNeed } from "../space/space-needs.ts";
 
 /** How long to wait for new primaries to count their copies. Large shards may take longer. */
 const countedMsMax = 5000;
@@ -17,7 +17,10 @@ export async function drainBrick(admin: Admin, number: number): Promise<void> {
   const drain = { type: "drainBrick", number, drain: true } as const;
   if (previewCommand(state, drain).ok) {
     const brick = brickOf(state, number)!;
-    await checkFit(admin, `drain brick ${number}`, (facts) => [drainNeed(facts, brick)]);
+    await checkFit(admin, `drain brick ${number}`, (facts) => [
+      drainNeed(facts, brick),
+      drainDomainNeed(facts, brick),
+    ]);
   }
   await admin.submit(drain);
 }

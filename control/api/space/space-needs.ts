@@ -6,6 +6,7 @@ import {
   keptVolumes,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import { secondDomainBytes } from "../../../brick/cluster/placement/fill-weights.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { growSlackMin } from "../../../brick/cluster/placement/slack.ts";
 import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
@@ -40,6 +41,47 @@ export function drainNeed(facts: Facts, { number, usedBytes, spare }: BrickRecor
     where: "on the other running bricks",
     ...(running.length < others.length && { advice: "start the bricks that are down" }),
   };
+}
+
+const outsideText = "outside the largest failure domain, which must not get all copies";
+
+/** After the drain, one copy of all data must still fit outside the largest failure domain. */
+export function drainDomainNeed(facts: Facts, drained: BrickRecord): SpaceNeed {
+  const draining = { ...drained, status: "draining" as const };
+  const state = { ...facts.state, bricks: { ...facts.state.bricks, [drained.number]: draining } };
+  const spaceBytes = outsideBytes({ ...facts, state }, "freeBytes");
+  // A drain within the largest domain makes nothing worse, even if the data do not fit already.
+  const isReduced = spaceBytes < outsideBytes(facts, "freeBytes");
+  return { neededBytes: isReduced ? protectedBytes(facts) : 0, spaceBytes, where: outsideText };
+}
+
+/** One copy of restored data must fit outside the largest failure domain. */
+export function restoreDomainNeed(facts: Facts, code: Code, dataBytes: number): SpaceNeed {
+  const keptBytes = protectedBytes(facts, Object.values(facts.state.deleted));
+  return {
+    neededBytes: code.copies > 1 ? dataBytes : 0,
+    spaceBytes: outsideBytes(facts, "freeBytes") - keptBytes,
+    where: outsideText,
+    advice: "give --force if the cluster has much of the data already",
+  };
+}
+
+/** The used and the `open` space outside the largest failure domain. May be infinite. */
+function outsideBytes(facts: Facts, open: "freeBytes" | "growBytes"): number {
+  const sizes = spacesOf(facts).map((it) => [it.brick.number, it.usedBytes + it[open]] as const);
+  return secondDomainBytes(facts.state, new Map(sizes));
+}
+
+/** A low estimate for one copy of all data that have redundancy, without the `ignored` volumes. */
+function protectedBytes(facts: Facts, ignored: readonly VolumeRecord[] = []): number {
+  const { counted = [], others = [] } = Object.groupBy(keptVolumes(facts.state), (volume) =>
+    (volume.copiesMade ?? volume.copies) > 1 && !ignored.includes(volume) ? "counted" : "others",
+  );
+  if (counted.length === 0) return 0;
+  const { sizeOf } = sizesIn(facts);
+  const otherBytes = sumOf(others, (volume) => sizeOf(volume, true).storedBytes);
+  const copiesMax = counted.reduce((most, { copies }) => Math.max(most, copies), 0);
+  return Math.max(0, usedBytesIn(facts) - otherBytes) / copiesMax;
 }
 
 export function pinNeed(facts: Facts, volume: VolumeRecord, number: BrickNumber): SpaceNeed {
@@ -111,6 +153,10 @@ export function formNeeds(
   };
   const advice = "choose from `endisk volume codes`";
   const needs = widthOf(next) > widthOf(old) ? [further, apart] : [further];
+  if (old.copies === 1 && next.copies > 1) {
+    const spaceBytes = outsideBytes(facts, "growBytes") - protectedBytes(facts);
+    needs.push({ neededBytes: copyBytes, spaceBytes, where: outsideText });
+  }
   return needs.map((need) => ({ ...need, advice }));
 }
 
@@ -151,6 +197,11 @@ function movingBytes(facts: Facts): number {
   });
 }
 
+/** What the lasting bricks will hold once drains and rebuilds have ended. */
+function usedBytesIn(facts: Facts): number {
+  return sumOf(spacesOf(facts), (space) => space.usedBytes) + movingBytes(facts);
+}
+
 function leftBytesOf({ moves }: BrickStats, brick: BrickNumber): number {
   return moves.find((move) => move.brick === brick)?.leftBytes ?? 0;
 }
@@ -165,7 +216,7 @@ function heldBy(facts: Facts, volume: VolumeRecord, withPast = true) {
   const { mapped, sizeOf } = sizes;
   const { storedBytes, cost } = sizeOf(volume, withPast);
   const others = keptVolumes(state).filter(({ family }) => family !== volume.family);
-  const usedBytes = sumOf(spacesOf(facts), (space) => space.usedBytes) + movingBytes(facts);
+  const usedBytes = usedBytesIn(facts);
   const ownBytes = Math.max(0, Math.min(storedBytes, usedBytes - storedBy(sizes, others)));
   const originBytes = sumOf(volume.origins, ({ branch }) => mapped.get(branch) ?? 0);
   const inheritedShare = Math.min(1, originBytes / Math.max(1, mapped.get(volume.branch) ?? 0));

@@ -10,6 +10,7 @@ import {
   isLasting,
 } from "../../../brick/cluster/placement/failure-domain.ts";
 import { machineName } from "../../../brick/cluster/placement/machines.ts";
+import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { voteSpread } from "../../planning/voters.ts";
 import { counted, listText } from "../../state/counted-text.ts";
@@ -126,6 +127,18 @@ function copiesTogether({ state, stats }: HealthInput, bricks: readonly BrickRec
         because: open.length === 0 ? awayCauses(others) : [],
       };
     });
+}
+
+/** The name of a failure domain with over twice the free space of all others, or null. */
+export function domainWithSurplus(state: ClusterState): string | null {
+  const of = domainsOf(state).strictOf;
+  if (of === null) return null;
+  const lasting = Object.values(state.bricks).filter(isLasting);
+  const freeOn = (bricks: readonly BrickRecord[]) =>
+    bricks.reduce((sum, brick) => sum + freeBytesOf(brick), 0);
+  const freeBytes = freeOn(lasting);
+  const domain = groupsOf(lasting, of).find((some) => 3 * freeOn(some) > 2 * freeBytes);
+  return domain === undefined ? null : nameOf(state, domain, of);
 }
 
 function awayCauses(bricks: readonly BrickRecord[]): string[] {

@@ -4,6 +4,7 @@ import {
   isReachable,
   replicasWanted,
 } from "../../../brick/cluster/cluster-state.ts";
+import { areTooFew } from "../../../brick/cluster/placement/failure-domain.ts";
 import { areBricksFull, leavingForSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
@@ -42,8 +43,8 @@ export function isShortOfSpace(state: ClusterState, freeShare = freeShareMin): b
   const withoutSpace = bricks.filter(
     (brick) => freeBytesOf(brick) < freeShare * brick.capacityBytes,
   );
-  const withSpace = bricks.length - withoutSpace.length;
-  const isShort = withSpace < Math.min(bricks.length, replicasWanted(state));
+  const withSpace = bricks.filter((brick) => !withoutSpace.includes(brick));
+  const isShort = areTooFew(state, withSpace, replicasWanted(state), bricks);
   return isShort && withoutSpace.some((brick) => isReachable(brick));
 }
 

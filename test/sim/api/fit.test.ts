@@ -189,3 +189,16 @@ test("a restore that fits only coded waits for its conversion, and fills no bric
   assert.doesNotMatch(JSON.stringify(health), /restore_stuck/);
   if (isRelease) await neverFullUntil(() => coded().restore === undefined);
 });
+
+test("a second copy or a restore is refused if only one machine has the space for it", async () => {
+  const capacitiesBytes = [64, 64, 10, 10].map((size) => size * MiB);
+  const layout = { bricks: 4, machines: [..."aabc"], capacitiesBytes, segmentBytes: MiB / 2 };
+  const { cluster, addBackup } = await withRepository(0, { ...layout, copies: 1 });
+  await cluster.disk.fill((16 * MiB) / grainBytes);
+  await cluster.run(2000);
+  const backup = { ...addBackup(large, randomGrains(16 * MiB), 16 * MiB), as: "new" };
+  const reason = /fit outside the largest failure domain/;
+  await assert.rejects(cluster.api(set, { name, copies: 2 }), reason);
+  await assert.rejects(cluster.api(restore, { ...backup, copies: 2 }), reason);
+  await cluster.api(restore, { ...backup, copies: 1 });
+});

@@ -16,12 +16,12 @@ export function shortOfCopies(cluster: SimCluster): string | null {
 
 /**
  * Describes the first under-replicated extent in the shards that have a primary. Each extent must
- * have as many copies as its volume requires, on as many machines as possible. A coded one must
- * have all its fragments, and survive the loss of any machine.
+ * have as many copies as its volume requires, on as many machines as have space, and at least on
+ * `machinesMin`. A coded one must have all its fragments, and survive the loss of any machine.
  */
-export function lackOfCopies(cluster: SimCluster): string | null {
+export function lackOfCopies(cluster: SimCluster, machinesMin = 0): string | null {
   try {
-    return firstShort(cluster);
+    return firstShort(cluster, machinesMin);
   } catch (error) {
     // The brick's index failed during the look-up.
     if (error instanceof BrickStopped) return error.message;
@@ -38,7 +38,7 @@ export function lackOfPrimaries(cluster: SimCluster): string | null {
   return led < shards.length ? `${led} of ${shards.length} shards are led` : null;
 }
 
-function firstShort(cluster: SimCluster): string | null {
+function firstShort(cluster: SimCluster, machinesMin: number): string | null {
   const { nodes, machines } = cluster;
   const state = cluster.anyNode()!.control.state();
   const branches = new Branches();
@@ -49,7 +49,7 @@ function firstShort(cluster: SimCluster): string | null {
       redundancyOf(branches, state, entry)?.copies ?? 0,
       cluster.bricks.length,
     );
-    const apart = Math.min(wanted, machines.open(state));
+    const apart = Math.min(wanted, Math.max(machinesMin, machines.open(state)));
     for (const extent of value.extents.filter(hasStoredChunk)) {
       const { key, holders, dataFragments } = extent;
       const good = partsOf(extent).flatMap((part) =>

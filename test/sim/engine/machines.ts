@@ -1,6 +1,12 @@
 import { createHash } from "node:crypto";
-import { type ClusterState, replicasOf } from "../../../brick/cluster/cluster-state.ts";
-import { takesNew } from "../../../brick/cluster/placement/placement.ts";
+import {
+  type ClusterState,
+  isReachable,
+  replicasOf,
+} from "../../../brick/cluster/cluster-state.ts";
+import { numbersOf } from "../../../brick/cluster/placement/failure-domain.ts";
+import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
+import { isLasting, takesNew } from "../../../brick/cluster/placement/placement.ts";
 import type { MachineFacts } from "../../../brick/cluster/records/machine-record.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
@@ -37,7 +43,7 @@ function drawMachines(prng: Prng, bricks: number): string[] {
 export class Machines {
   /** Each brick's machine name. Bricks beyond this list have an unnamed machine each. */
   readonly names: string[];
-  /** The last time that a brick's cluster state had fewer than two machines accepting data. */
+  /** The last time that `isAlone` held for a brick's cluster state. */
   aloneMs = Number.NEGATIVE_INFINITY;
   readonly #knowAlone = new Set<BrickNumber>();
   readonly #boots = new Map<string, number>();
@@ -81,12 +87,25 @@ export class Machines {
     );
   }
 
-  noteState(brick: BrickNumber, state: ClusterState, nowMs: number): void {
-    if (this.#knowAlone.delete(brick)) this.aloneMs = nowMs;
-    if (this.open(state) < 2) this.#knowAlone.add(brick);
+  /**
+   * Whether a write may end up on one machine: the others are down, or their file systems full.
+   * In a cluster of two machines it is enough that one has reached its capacity.
+   */
+  isAlone(state: ClusterState): boolean {
+    const present = Object.values(state.bricks).filter(
+      (it) => isLasting(it) || it.status === "draining",
+    );
+    if (this.count(numbersOf(present)) < 3) return this.open(state) < 2;
+    const up = present.filter((it) => isLasting(it) && isReachable(it) && !isOutOfSpace(it));
+    return this.count(numbersOf(up)) < 2;
   }
 
-  /** Whether, since `sinceMs`, one of the bricks may have seen only one machine accepting data. */
+  noteState(brick: BrickNumber, state: ClusterState, nowMs: number): void {
+    if (this.#knowAlone.delete(brick)) this.aloneMs = nowMs;
+    if (this.isAlone(state)) this.#knowAlone.add(brick);
+  }
+
+  /** Whether, since `sinceMs`, `isAlone` may have held for one of the bricks. */
   wasAlone(bricks: readonly BrickNumber[], sinceMs: number): boolean {
     return this.aloneMs >= sinceMs || bricks.some((brick) => this.#knowAlone.has(brick));
   }

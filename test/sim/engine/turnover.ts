@@ -3,7 +3,7 @@ import { uncarriedVolumes } from "../../../brick/cluster/volume-codes.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB, sectorBytes } from "../../../brick/sizes.ts";
 import type { Command } from "../../../control/state/commands.ts";
-import { shortOfCopies } from "./copies.ts";
+import { lackOfCopies, shortOfCopies } from "./copies.ts";
 import type { FaultAtlas } from "./fault-atlas.ts";
 import { type FaultDials, never } from "./fault-dials.ts";
 import { patiently, pause, rest, type Scene, sitOutCalm } from "./scene.ts";
@@ -105,8 +105,9 @@ export class Turnover {
     const mayLoseAll =
       beside.length > 1 &&
       machines.count(bricks) > 2 &&
-      // The last machine with space gets all copies of new data.
-      machines.open(this.#state) > 1 &&
+      !machines.isAlone(this.#state) &&
+      // An earlier fault may have left copies together, which full machines cannot take back.
+      lackOfCopies(cluster, 2) === null &&
       bricks.length - beside.length >= options.copies &&
       machines.weakness(this.#state, bricks) === null &&
       cluster.areVotesSettled();

@@ -3,21 +3,18 @@ import { test } from "node:test";
 import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
 import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
 import { diskProbePath } from "../../../brick/metrics/disk-probe.ts";
-import { type BrickNumber, GiB, grainBytes, MiB } from "../../../brick/sizes.ts";
+import { type BrickNumber, GiB, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";
 import { brickHosts } from "../../../control/api/certificate.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { bricksText } from "../../../tools/endisk/commands/status.ts";
 import { certificateOf } from "../../../tools/endisk/server/http-front.ts";
 import { messageType } from "../../formats/message-table.ts";
-import { blockBytes } from "../engine/ballast.ts";
-import { readExtents } from "../engine/code-watch.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { writeUntil } from "../testing/busy-host.ts";
 import { liveExtents, protect, startForCodes, verifyAll } from "../testing/codes.ts";
-import { startSmall } from "../testing/filling-host.ts";
 import { copiesOf } from "../testing/replication.ts";
 import { eventTexts } from "../testing/status.ts";
 
@@ -169,32 +166,6 @@ test("data written while the other machine was down is copied there when it retu
   await cluster.boot(4);
   await untilApart(cluster);
   for (const grain of grains) assert.ok(copiesOf(cluster, grain).includes(4));
-});
-
-test("once the other machines are full, status names the one that gets all copies", async () => {
-  const { cluster, host } = await startSmall({
-    bricks: 4,
-    machines: [..."aabcd"],
-    capacitiesBytes: [64, 64, 16, 16].map((size) => size * MiB),
-    segmentBytes: MiB / 2,
-  });
-  const isTogether = () =>
-    [...readExtents(cluster)].some(({ extent }) => cluster.machines.count(extent.holders) === 1);
-  while (!isTogether()) {
-    await host.append(MiB / blockBytes);
-    await cluster.run(1000);
-  }
-  await cluster.run(2000);
-  assert.equal(cluster.machines.open(cluster.state), 1);
-  const warning = (await statusOf(cluster)).problems.find(({ code }) => code === "copies_together");
-  assert.match(warning?.what ?? "", /^machine a has all copies of some data/);
-  assert.equal(warning?.advice, "add space in another failure domain");
-
-  await cluster.join();
-  await untilApart(cluster);
-  assert.equal(isTogether(), false);
-  await cluster.takeDown(...on(cluster, "a"));
-  await host.verify();
 });
 
 test("a machine that restarts stays one failure domain, and nothing is copied", async () => {

@@ -1,4 +1,5 @@
 import { type BrickRecord, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { numbersOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { mayHoldChunks } from "../../../brick/cluster/placement/placement.ts";
 import { fits } from "../../../control/api/space/fit.ts";
 import { drainNeed } from "../../../control/api/space/space-needs.ts";
@@ -66,10 +67,6 @@ export function neededBricks({ state }: Facts): BrickRecord[] {
 /** Whether `endisk brick drain` has left nothing on the brick. */
 function isEmptied({ status, moving, voter }: BrickRecord): boolean {
   return status === "draining" && !moving && !voter;
-}
-
-function numbersOf(bricks: readonly BrickRecord[]): number[] {
-  return bricks.map(({ number }) => number);
 }
 
 /**

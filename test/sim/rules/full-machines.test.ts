@@ -1,0 +1,129 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MiB } from "../../../brick/sizes.ts";
+import { blockBytes } from "../engine/ballast.ts";
+import { readExtents } from "../engine/code-watch.ts";
+import { type SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
+import { startSmall } from "../testing/filling-host.ts";
+
+/** Machine a, with bricks 1 and 2, has far more space than the two others together. */
+function startUneven(more: SimClusterOptions = {}) {
+  const capacitiesBytes = [64, 64, 16, 16].map((size) => size * MiB);
+  const layout = { bricks: 4, machines: [..."aabcd"], capacitiesBytes };
+  return startSmall({ ...layout, segmentBytes: MiB / 2, ...more });
+}
+
+const blocksIn = (mebibytes: number) => (mebibytes * MiB) / blockBytes;
+
+function isAnyTogether(cluster: SimCluster): boolean {
+  return [...readExtents(cluster)].some(
+    ({ extent: { holders } }) => holders.length > 1 && cluster.machines.count(holders) < 2,
+  );
+}
+
+async function statusText(cluster: SimCluster): Promise<string> {
+  await cluster.run(5000);
+  return JSON.stringify((await cluster.api("GET /v1/status")).health);
+}
+
+test("once only one machine has space, new data are refused, and its loss takes nothing", async () => {
+  const { cluster, host } = await startUneven();
+  await host.overfill();
+  assert.match(await statusText(cluster), /space_exhausted.*new bricks outside machine a/);
+  await host.overwrite(blocksIn(1), 16);
+  assert.equal(isAnyTogether(cluster), false);
+  assert.ok(Object.values(cluster.state.bricks).every(({ rebalancing }) => !rebalancing));
+  await cluster.join();
+  await cluster.run(2000);
+  await host.append(blocksIn(4));
+  await cluster.takeDown(1, 2);
+  await host.verify();
+});
+
+test("overwrites that use up the small machines' reserve are refused too", async () => {
+  const { cluster, host } = await startUneven();
+  await host.overfill();
+  await cluster.api("POST /v1/snapshots", { name: "keeps", volumes: [volumeName] });
+  await host.complete(host.fill({ first: 0, count: host.filledCount }));
+  assert.ok(host.outcomes.has("no_space"));
+  assert.equal(isAnyTogether(cluster), false);
+});
+
+test("if the small machines filled up while the large one was down, data move there", async () => {
+  const { cluster, host } = await startUneven();
+  await cluster.takeDown(1, 2);
+  await host.append(blocksIn(10));
+  await cluster.boot(1, 2);
+  await host.append(blocksIn(10));
+  assert.equal(isAnyTogether(cluster), false);
+  await host.verify();
+});
+
+test("a drain that lacks space on a second machine is refused, or waits", async () => {
+  const { cluster, host } = await startUneven();
+  await host.append(blocksIn(20));
+  await cluster.run(5000);
+  const refusal = await cluster.at(1).ask("POST /v1/bricks/{number}/drain", { number: 4 });
+  assert.match(JSON.stringify(refusal), /cannot drain brick 4: .* outside the largest failure/);
+  await cluster.submit({ type: "drainBrick", number: 4, drain: true });
+  await cluster.run(120_000);
+  assert.equal(isAnyTogether(cluster), false);
+  assert.match(await statusText(cluster), /space_exhausted.*outside machine a.*drain 4 --cancel/);
+  await cluster.join();
+  await cluster.until(() => !cluster.state.bricks[4]!.moving);
+  assert.equal(isAnyTogether(cluster), false);
+  await host.verify();
+});
+
+test("a drain ends even if other data must first move to the large machine", async () => {
+  const { cluster, host } = await startUneven();
+  await cluster.takeDown(1, 2);
+  await host.append(blocksIn(9));
+  await cluster.boot(1, 2);
+  await cluster.submit({ type: "setRebalance", mode: "off" });
+  await cluster.join();
+  await cluster.run(5000);
+  await host.append(blocksIn(9));
+  await cluster.run(5000);
+  await cluster.api("POST /v1/bricks/{number}/drain", { number: 5 });
+  await cluster.submit({ type: "setRebalance", mode: "idle" });
+  await cluster.until(() => !cluster.state.bricks[5]!.moving, 600_000);
+  assert.equal(isAnyTogether(cluster), false);
+  await host.verify();
+});
+
+test("a rebuild puts copies on one machine if nothing else has space, and status says so", async () => {
+  const { cluster, host } = await startUneven();
+  await host.append(blocksIn(20));
+  await cluster.takeDown(4);
+  await cluster.submit({ type: "brickFailed", number: 4 });
+  await cluster.until(() => !cluster.state.bricks[4]!.moving, 300_000);
+  assert.match(await statusText(cluster), /machine a has all copies.*add space in another/);
+  await cluster.join();
+  await cluster.poll(() => !isAnyTogether(cluster));
+  await host.verify();
+});
+
+test("a deleted volume makes way once only one machine has space", async () => {
+  const { cluster, host } = await startUneven();
+  await cluster.volume("old");
+  await cluster.api("POST /v1/volumes/{name}/delete", { name: "old" });
+  assert.equal(Object.keys(cluster.state.deleted).length, 1);
+  await host.overfill();
+  assert.deepEqual(cluster.state.deleted, {});
+});
+
+test("a second copy waits rather than join the first on its machine", async () => {
+  const { cluster, host } = await startUneven({ copies: 1 });
+  await host.append(blocksIn(30));
+  await cluster.submit({ type: "protectVolume", name: volumeName, copies: 2 });
+  await cluster.run(60_000);
+  assert.match(await statusText(cluster), /copies_blocked/);
+  assert.equal(isAnyTogether(cluster), false);
+});
+
+test("a small second machine does not stop the writes of the first, and status warns", async () => {
+  const { cluster, host } = await startUneven({ bricks: 3 });
+  await host.append(blocksIn(20));
+  assert.match(await statusText(cluster), /machine a has all copies/);
+});
