@@ -14,13 +14,14 @@ export const brickSizes = { capacityBytes: 32 * MiB, segmentBytes: 512 * KiB };
 export const usableBytes = limitsOf(brickSizes.capacityBytes, brickSizes.segmentBytes).newBytes;
 
 /**
- * The share of the bricks that the readable data take once all jobs have ended. It is counted from
- * the map, without garbage and without copies that a job makes only on its way.
+ * The share of the bricks that the readable data take: `needed` once all jobs have ended, `stored`
+ * in their present form. Both leave out garbage, and copies that a job makes only on its way.
  */
-export function neededShare(cluster: SimCluster): number {
+export function dataShares(cluster: SimCluster): { needed: number; stored: number } {
   const { state } = cluster;
   const branches = new Branches();
   const needed = new Map<string, number>();
+  const stored = new Map<string, number>();
   for (const record of readExtents(cluster)) {
     const { branch, extent } = record;
     const wanted = redundancyOf(branches, state, record);
@@ -28,23 +29,11 @@ export function neededShare(cluster: SimCluster): number {
     const { copies } = copiesFor(wanted, extent);
     const bytes = copyBytesOf(extent);
     const k = (bytes >= codedBytesMin && branches.coldFormOf(state, branch)?.dataFragments) || 1;
-    needed.set(extent.key.toString("hex"), (bytes * (k + copies - 1)) / k);
+    const name = extent.key.toString("hex");
+    needed.set(name, (bytes * (k + copies - 1)) / k);
+    stored.set(name, Math.min(storedBytesOf(extent), bytes * copies));
   }
-  return shareOf(cluster, needed);
-}
-
-/** Like `neededShare`, but with each chunk in the form that it has now. */
-export function unconvertedShare(cluster: SimCluster): number {
-  const branches = new Branches();
-  const stored = new Map<string, number>();
-  for (const record of readExtents(cluster)) {
-    const { extent } = record;
-    const wanted = redundancyOf(branches, cluster.state, record);
-    if (wanted === null) continue;
-    const bytesMax = copyBytesOf(extent) * copiesFor(wanted, extent).copies;
-    stored.set(extent.key.toString("hex"), Math.min(storedBytesOf(extent), bytesMax));
-  }
-  return shareOf(cluster, stored);
+  return { needed: shareOf(cluster, needed), stored: shareOf(cluster, stored) };
 }
 
 function shareOf({ state }: SimCluster, bytesByChunk: ReadonlyMap<string, number>): number {

@@ -9,7 +9,7 @@ import { drawCrashDials, drawMoreDials, quickened } from "../engine/fault-dials.
 import { FaultInjector } from "../engine/fault-plan.ts";
 import { ReleaseWatch } from "../engine/release-watch.ts";
 import { TwoSites } from "../mirrors/testing/two-sites.ts";
-import { brickSizes, neededShare, unconvertedShare, usableBytes } from "./needed-space.ts";
+import { brickSizes, dataShares, usableBytes } from "./needed-space.ts";
 import { type Feature, features, mirror, Operator, project } from "./operator.ts";
 import { untilIdle, untilJobsEnd } from "./work-ends.ts";
 
@@ -138,7 +138,7 @@ class TogetherRun {
       if (await this.#operator.use(feature)) this.#count(feature);
       await cluster.run((2 * requestsMs * prng.unit()) / requestCount);
       this.releases.checkOwners();
-      if (cluster.nodes.size > 0) this.#isBrickOwed ||= neededShare(cluster) >= warningShare;
+      if (cluster.nodes.size > 0) this.#isBrickOwed ||= dataShares(cluster).needed >= warningShare;
     }
     faults.end();
     await cluster.until(() => !faults.isInFlight);
@@ -171,18 +171,17 @@ class TogetherRun {
   }
 
   #isTooFull(): boolean {
-    const { cluster } = this.#sites.bern;
+    const { needed, stored } = dataShares(this.#sites.bern.cluster);
     // Conversions wait for a drain, which may leave them no space.
-    const isFilledByDrain =
-      "drain" in this.counts && unconvertedShare(cluster) >= noConversionShare;
-    const isTooFull = neededShare(cluster) >= warningShare || isFilledByDrain;
+    const isFilledByDrain = "drain" in this.counts && stored >= noConversionShare;
+    const isTooFull = needed >= warningShare || isFilledByDrain;
     if (isTooFull) this.#mayRefuseUntilMs = this.#sites.clock.nowMs + refusalLateMs;
     return isTooFull;
   }
 
   async #addBrick(): Promise<void> {
     const { cluster } = this.#sites.bern;
-    this.#say(`a brick is added at ${Math.round(100 * neededShare(cluster))} %`);
+    this.#say(`a brick is added at ${Math.round(100 * dataShares(cluster).needed)} %`);
     await cluster.join();
     this.#isBrickOwed = false;
     this.#count("added");
@@ -195,7 +194,7 @@ class TogetherRun {
     this.#count(outcome);
     const hasQuota = bern.state.volumes[volume]?.project !== undefined && "quota" in this.counts;
     const mayRefuse = hasQuota || clock.nowMs < this.#mayRefuseUntilMs || this.#isTooFull();
-    const percent = () => Math.round(100 * neededShare(bern.cluster));
+    const percent = () => Math.round(100 * dataShares(bern.cluster).needed);
     if (outcome !== "no_space" || !mayRefuse)
       assert.fail(`${volume}: ${outcome} at ${percent()} %`);
   }
