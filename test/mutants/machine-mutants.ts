@@ -367,6 +367,14 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "a drain ends even if other data must first move to the large machine",
     },
     {
+      name: "full machines: hosts wait for moves that free nothing",
+      file: "brick/upkeep/repair/balance.ts",
+      text: "leavesFullBrick(deps.state(), move)",
+      instead: "true",
+      scenario:
+        "new data are refused in the end, although overwrites give rebalancing ever more to move",
+    },
+    {
       name: "full machines: a second copy joins the first",
       file: "brick/upkeep/repair/raise-plan.ts",
       text: " || isUnsafe(task)",

@@ -1,5 +1,5 @@
 import type { BrickHealth } from "../../cluster/brick-reports.ts";
-import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import {
   balanceGoal,
   strandedBricks,
@@ -56,7 +56,9 @@ export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced
       const repeat = () => page.walk.repeatBy(deps.platform.clock.nowMs() + retryMs);
       const moves = movesIn(deps, page.entries);
       // Hosts are refused once the last pass is over, so the space that it frees must show before.
-      if (moves.length > 0 && strandedBricks(deps.state()).length > 0) repeat();
+      // Other moves must not count, because overwrites keep calling for them.
+      const freesSpace = moves.some((move) => leavesFullBrick(deps.state(), move));
+      if (freesSpace && strandedBricks(deps.state()).length > 0) repeat();
       return deps.mover.move(page, moves, {
         urgency: "balance",
         moved: (_move, { bytes, done }) => {
@@ -72,6 +74,12 @@ export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced
     const goal = isOver ? balanceGoal(deps.state()) : null;
     return goal === null ? {} : { balanced: { goal, shardCount: walks.length } };
   };
+}
+
+/** A copy or fragment leaves the first of its sources that is not kept. */
+function leavesFullBrick(state: ClusterState, { to }: Move): boolean {
+  const from = to.sources.find((brick) => !to.kept.includes(brick))!;
+  return brickOf(state, from)!.full;
 }
 
 function mayMove({ state, share, isInOrder, isRepairing }: BalanceDeps): boolean {

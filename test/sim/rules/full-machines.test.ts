@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
-import { blockBytes } from "../engine/ballast.ts";
+import { Ballast, blockBytes } from "../engine/ballast.ts";
 import { readExtents } from "../engine/code-watch.ts";
 import { type SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { startSmall } from "../testing/filling-host.ts";
@@ -57,6 +57,22 @@ test("if the small machines filled up while the large one was down, data move th
   await host.append(blocksIn(10));
   assert.equal(isAnyTogether(cluster), false);
   await host.verify();
+});
+
+test("new data are refused in the end, although overwrites give rebalancing ever more to move", async () => {
+  const { cluster, host } = await startUneven();
+  // These data make machine a look as if it lacked some chunks.
+  await cluster.volume("single", { copies: 1 });
+  await cluster.submit({ type: "pinVolume", name: "single", brick: 3 });
+  const single = new Ballast(cluster, "single", 8 * MiB, 1);
+  await host.complete(single.fill({ first: 0, count: blocksIn(6) }));
+  await host.append(blocksIn(1));
+  void host.fill({ first: host.filledCount, count: blocksIn(30) });
+  for (let round = 0; !host.outcomes.has("no_space"); round += 1) {
+    assert.ok(round < 100, "the host still waits");
+    await host.complete(host.write({ first: 0, count: 64 }));
+    await cluster.run(3000);
+  }
 });
 
 test("a drain that lacks space on a second machine is refused, or waits", async () => {
