@@ -11,8 +11,8 @@ export const compactionMutants: readonly Mutant[] = [
     {
       name: "compaction: copies of shared chunks may take the reserve",
       file: "brick/upkeep/rewrite/compaction-plan.ts",
-      text: "filter(hasSlack).length >= copies",
-      instead: "length > 0",
+      text: "canTakeWrite(state, { copies, degradedWrites: false }, bricks)",
+      instead: "true",
       scenario: "copies of a chunk that many grains share stay out of the reserve",
     },
     {

@@ -375,6 +375,13 @@ export const machineMutants: readonly Mutant[] = [
         "new data are refused in the end, although overwrites give rebalancing ever more to move",
     },
     {
+      name: "full machines: a full one counts as down",
+      file: "brick/cluster/placement/redundancy.ts",
+      text: "numbersOf(all.filter(isLasting))",
+      instead: "numbersOf(all.filter(takesNew))",
+      scenario: "overwrites that use up the small machines' reserve are refused too",
+    },
+    {
       name: "full machines: a second copy joins the first",
       file: "brick/upkeep/repair/raise-plan.ts",
       text: " || isUnsafe(task)",

@@ -132,7 +132,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: nothing moves to a large brick that has missed writes",
       file: "brick/cluster/placement/fair-share.ts",
-      text: "brick.usedBytes >=",
+      text: "usedBytesOf(group) >=",
       instead: "brick.capacityBytes >=",
       scenario: "data move to the last brick with space, also if it is larger than all others",
     },
