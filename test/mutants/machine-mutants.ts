@@ -303,6 +303,13 @@ export const machineMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/rules/full-machines.test.ts", [
     {
+      name: "can-stop: full bricks are overlooked",
+      file: "control/health/bricks/stopping.ts",
+      text: "    ...fullBrickObstacles(facts, gone),\n",
+      instead: "",
+      scenario: "can-stop refuses while writes would wait for the last other machine with space",
+    },
+    {
       name: "full machines: status overlooks data whose copies share a machine",
       file: "control/health/bricks/domain-problems.ts",
       text: "...[...stats.values()].flatMap(({ thinHolders }) => thinHolders),",

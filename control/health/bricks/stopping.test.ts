@@ -4,6 +4,7 @@ import type { HealthInput } from "../health-input.ts";
 import {
   downFor,
   healthyInput,
+  withBrick,
   without,
   withShards,
   withState,
@@ -56,6 +57,16 @@ test("a volume with one copy is named, and keeps no brick from stopping", () => 
 test("a volume that takes no writes with fewer copies needs that many bricks to remain", () => {
   const disk0 = { ...well.state.volumes.disk0!, copies: 3, degradedWrites: false };
   assert.match(stopObstacles(withState(well, { volumes: { disk0 } }), [3])[0]!, /^writes to disk0/);
+});
+
+test("beside a full brick no other can stop, unless writes lack space anyway", () => {
+  const facts = withBrick(well, 3, { full: true });
+  assert.deepEqual(stopObstacles(facts, [1]), [
+    "writes to disk0 would wait for space, because brick 3 is full",
+  ]);
+  assert.deepEqual(avoidableObstacles(facts, [1]), []);
+  assert.deepEqual(stopObstacles(facts, [3]), []);
+  assert.deepEqual(stopObstacles(withBrick(facts, 2, { full: true }), [1]), []);
 });
 
 test("with more copies than bricks, the cluster has recovered once every brick has one", () => {

@@ -3,7 +3,7 @@ import {
   keptVolumes,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { isLasting } from "../../../brick/cluster/placement/placement.ts";
+import { isLasting, numbersOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { bricksText, counted, isAre, listText } from "../../state/counted-text.ts";
 import { liveMembers, replicasNow } from "../../state/shards/shard-commands.ts";
@@ -16,6 +16,7 @@ import {
   mayLackChunks,
   volumesNeeding,
 } from "../safety.ts";
+import { lacksSpace } from "../space-problems.ts";
 import { repairLimit } from "../volumes/copy-limit.ts";
 
 /**
@@ -36,6 +37,7 @@ export function stopObstacles(facts: Facts, bricks: readonly BrickNumber[]): str
     ...mapObstacles(facts, gone),
     ...dataObstacles(facts, gone),
     ...writeObstacles(facts, gone),
+    ...fullBrickObstacles(facts, gone),
   ];
 }
 
@@ -142,4 +144,19 @@ function writeObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[
     .map(({ name }) => name);
   if (names.length === 0) return [];
   return [`writes to ${listText(names, namesMax)} need all their copies, and would wait`];
+}
+
+/** Volumes that lack space already are no obstacle, or a full cluster could never be restarted. */
+function fullBrickObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] {
+  const bricks = { ...state.bricks };
+  for (const number of gone) bricks[number] = { ...bricks[number]!, reachable: false };
+  const after = { ...state, bricks };
+  const names = Object.values(state.volumes)
+    .filter((volume) => !(volume.readOnly || hasOneCopy(volume)))
+    .filter((volume) => lacksSpace(after, volume) && !lacksSpace(state, volume))
+    .map(({ name }) => name);
+  const full = numbersOf(Object.values(bricks).filter((it) => it.full && isReachable(it)));
+  if (names.length === 0 || full.length === 0) return [];
+  const why = `${bricksText(full)} ${isAre(full.length)} full`;
+  return [`writes to ${listText(names, namesMax)} would wait for space, because ${why}`];
 }

@@ -138,6 +138,23 @@ test("a second copy waits rather than join the first on its machine", async () =
   assert.equal(isAnyTogether(cluster), false);
 });
 
+test("can-stop refuses while writes would wait for the last other machine with space", async () => {
+  const { cluster, host } = await startUneven();
+  await cluster.submit({ type: "setRebalance", mode: "off" });
+  await host.overfill();
+  await cluster.join();
+  await cluster.run(30_000);
+  const { reasons } = await cluster.api("GET /v1/bricks/{number}/can-stop", { number: 5 });
+  assert.match(reasons.join(), /would wait for space, because bricks 3, 4 are full$/);
+  await cluster.takeDown(5);
+  const writing = host.fill({ first: host.filledCount, count: blocksIn(4) });
+  assert.match(await statusText(cluster), /writes of new data wait.*start brick 5/);
+  await cluster.boot(5);
+  await host.complete(writing);
+  assert.equal(isAnyTogether(cluster), false);
+  await host.verify();
+});
+
 test("a small second machine does not stop the writes of the first, and status warns", async () => {
   const { cluster, host } = await startUneven({ bricks: 3 });
   await host.append(blocksIn(20));
