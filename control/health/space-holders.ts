@@ -27,6 +27,7 @@ export function spaceHolders(
   const parts = [
     unevenDomains(facts),
     ...drains(facts),
+    unusedSpare(facts),
     heldByDeleted(facts, mapped),
     heldBySnapshots(facts, mapped),
   ].flatMap((part) => part ?? []);
@@ -43,6 +44,17 @@ function unevenDomains({ state }: HealthInput): SpaceHolders | null {
   return {
     what: `${name} has most of the free space, but must not get all copies`,
     advice: `put new bricks outside ${name}`,
+  };
+}
+
+function unusedSpare({ state }: HealthInput): SpaceHolders | null {
+  const spare = Object.values(state.bricks).find(
+    ({ status, spare, witness }) => status === "up" && spare && !witness,
+  );
+  if (spare === undefined) return null;
+  return {
+    what: `brick ${spare.number} is a spare, so its space is not used`,
+    advice: `\`endisk brick use ${spare.number}\` puts the spare into use`,
   };
 }
 

@@ -42,6 +42,19 @@ export function lacksSpace(state: ClusterState, volume: VolumeRecord): boolean {
   return isAnyFull && !canTakeWrite(state, volume, writePlacement(state, volume.copies).bricks);
 }
 
+/** The volumes that have space for new data now, but would lack it with these `changed` bricks. */
+export function volumesLosingSpace(
+  state: ClusterState,
+  changed: readonly BrickRecord[],
+): VolumeRecord[] {
+  const bricks = { ...state.bricks };
+  for (const brick of changed) bricks[brick.number] = brick;
+  const after = { ...state, bricks };
+  return Object.values(state.volumes).filter(
+    (volume) => !volume.readOnly && lacksSpace(after, volume) && !lacksSpace(state, volume),
+  );
+}
+
 /** Reports volumes that cannot be written because too few bricks have space; null if none. */
 function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | null {
   const { state } = facts;

@@ -303,6 +303,42 @@ export const machineMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/rules/full-machines.test.ts", [
     {
+      name: "full machines: all data count with the most copies",
+      file: "control/api/space/space-needs.ts",
+      text: "storedBytes / volume.copies",
+      instead: "storedBytes / mostFirst[0]!.copies",
+      scenario: "an empty volume with more copies does not make a drain seem to fit",
+    },
+    {
+      name: "full machines: a witness stops writes",
+      file: "control/api/bricks/joining.ts",
+      text: "if (!details.witness) return null;",
+      instead: "return null;",
+      scenario:
+        "a witness that would stop writes cannot join; after a spare, status names the way out",
+    },
+    {
+      name: "full machines: no advice for those of one brick",
+      file: "control/health/bricks/domain-problems.ts",
+      text: "? rackOf : null",
+      instead: "? null : null",
+      scenario: "status says where a new brick helps, also while each machine has only one",
+    },
+    {
+      name: "full machines: EXTENDED COPY only counts copies",
+      file: "brick/volume/gateway/piece-write.ts",
+      text: "!canTakeWrite(attached.state(), attached.record, kept.holders)",
+      instead: "kept.holders.length < 2",
+      scenario: "EXTENDED COPY does not count on copies that are all on one machine, or gone",
+    },
+    {
+      name: "full machines: rebalancing waits for further copies",
+      file: "brick/cluster/placement/fair-share.ts",
+      text: "const lasting = all",
+      instead: "if (volumes.some((it) => it.copiesMade)) return []; const lasting = all",
+      scenario: "copies that wait for space do not hold up the rebalancing that frees it",
+    },
+    {
       name: "can-stop: full bricks are overlooked",
       file: "control/health/bricks/stopping.ts",
       text: "    ...fullBrickObstacles(facts, gone),\n",

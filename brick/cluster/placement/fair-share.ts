@@ -6,7 +6,6 @@ import {
   type ClusterState,
   isReachable,
   usedShareOf,
-  widenedVolumes,
 } from "../cluster-state.ts";
 import { widthOf } from "../volume-codes.ts";
 import { domainsOf, lacksSecondDomain, numbersOf } from "./failure-domain.ts";
@@ -39,7 +38,6 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
   if (state.rebalance === "off" || !all.some(({ full }) => full)) return [];
   if (all.some(({ pressure }) => pressure?.outOfSpace)) return [];
   const volumes = Object.values(state.volumes);
-  if (widenedVolumes(state).length > 0) return [];
   const copies = volumes.reduce((most, volume) => Math.max(most, volume.copies), 0);
   const lasting = all.filter(isLasting);
   const withSpace = lasting.filter(({ full }) => !full);

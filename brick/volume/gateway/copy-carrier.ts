@@ -1,6 +1,6 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
-import { copiesNeeded, missingPin } from "../../cluster/placement/redundancy.ts";
+import { canTakeWrite, missingPin } from "../../cluster/placement/redundancy.ts";
 import { mayBeConverted } from "../../cluster/volume-codes.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
@@ -47,7 +47,7 @@ const batchSharesMax = 128;
  * - from or to an encrypted volume, because ciphertext is bound to its address;
  * - from coded or compressed chunks, because only a primary's own rewrite may name those;
  * - where the ranges overlap, because one piece would release the source of another;
- * - where a chunk has fewer copies than a write to the target must make;
+ * - where a chunk has fewer copies or failure domains than a write to the target must get;
  * - where the target's pinned brick lacks a chunk, because it needs all acknowledged data;
  * - where a mirror streams the target's writes, because the other site has none of these chunks.
  */
@@ -70,8 +70,8 @@ export class CopyCarrier {
     const chunks = [...found.values()].flat().filter(hasChunk);
     if (!chunks.every(isAsWritten)) return true;
     const state = this.#attached.state();
-    const copiesOf = ({ holders }: Extent) => holders.filter((at) => !isGone(state, at)).length;
-    if (chunks.some((chunk) => copiesOf(chunk) < copiesNeeded(state, record))) return true;
+    const bricksOf = ({ holders }: Extent) => holders.filter((at) => !isGone(state, at));
+    if (chunks.some((chunk) => !canTakeWrite(state, record, bricksOf(chunk)))) return true;
     return chunks.some(({ holders }) => missingPin(state, record, holders) !== null);
   }
 

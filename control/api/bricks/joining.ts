@@ -1,6 +1,10 @@
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { levelRefusal } from "../../../brick/rpc/feature-level.ts";
+import { volumesLosingSpace } from "../../health/space-problems.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
+import { newBrick } from "../../state/bricks/brick-commands.ts";
 import { Refusal, refresh, refusalOf, replyOf } from "../admin/refusal.ts";
+import type { JoinDetails } from "../api.ts";
 import type { Joining } from "../api-server-io.ts";
 
 const action = "POST /join";
@@ -24,7 +28,9 @@ export function joiningAt(node: BrickNode): Joining {
       replyOf(async () => {
         const token = { tokenId, tokenHash: await hashOf(tokenId) };
         const call = { who: `join token ${tokenId}`, from, action };
-        const unfit = levels && levelRefusal(node.control.state().level, levels);
+        const state = node.control.state();
+        const unfit =
+          (levels && levelRefusal(state.level, levels)) ?? witnessRefusal(state, details);
         if (unfit) {
           void node.auditLog.record({ ...call, outcome: "conflict" });
           throw new Refusal("conflict", `this brick cannot join: ${unfit}`);
@@ -45,4 +51,12 @@ export function joiningAt(node: BrickNode): Joining {
         return { clusterId, number: result.value, peers };
       }),
   };
+}
+
+/** A witness brings no space, but may be the third failure domain, with which two need space. */
+function witnessRefusal(state: ClusterState, details: JoinDetails): string | null {
+  if (!details.witness) return null;
+  const witness = { ...newBrick(state.brickNumberNext, details), spare: true };
+  if (volumesLosingSpace(state, [{ ...witness, status: "up" }]).length === 0) return null;
+  return "with a witness, writes need space in two failure domains, and would stop because one is full; first add a brick there or delete data, or join without --witness";
 }

@@ -80,8 +80,16 @@ function protectedBytes(facts: Facts, ignored: readonly VolumeRecord[] = []): nu
   if (counted.length === 0) return 0;
   const { sizeOf } = sizesIn(facts);
   const otherBytes = sumOf(others, (volume) => sizeOf(volume, true).storedBytes);
-  const copiesMax = counted.reduce((most, { copies }) => Math.max(most, copies), 0);
-  return Math.max(0, usedBytesIn(facts) - otherBytes) / copiesMax;
+  let leftBytes = Math.max(0, usedBytesIn(facts) - otherBytes);
+  let copyBytes = 0;
+  // Volumes may share data, so those with the most copies explain as much space as they can.
+  const mostFirst = counted.toSorted((a, b) => b.copies - a.copies);
+  for (const volume of mostFirst) {
+    const storedBytes = Math.min(leftBytes, sizeOf(volume, true).storedBytes);
+    leftBytes -= storedBytes;
+    copyBytes += storedBytes / volume.copies;
+  }
+  return copyBytes + leftBytes / mostFirst[0]!.copies;
 }
 
 export function pinNeed(facts: Facts, volume: VolumeRecord, number: BrickNumber): SpaceNeed {

@@ -23,6 +23,7 @@ import {
 } from "../health-input.ts";
 import { copyHindrance, copyProgress } from "../jobs.ts";
 import { downBricks } from "../safety.ts";
+import { lacksSpace } from "../space-problems.ts";
 import { type CopyLimit, repairLimit } from "../volumes/copy-limit.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
 
@@ -94,6 +95,7 @@ function serviceTexts(state: ClusterState, numbers: readonly number[]): string[]
   const led = served.filter(({ primary }) => numbers.includes(primary)).length;
   const texts = led === 0 ? [] : [`others take over ${counted(led, "map shard")}`];
   if (served.length < state.shards.length) return texts;
+  if (Object.values(state.volumes).some((volume) => lacksSpace(state, volume))) return texts;
   const up = Object.values(state.bricks).filter((brick) => isReachable(brick) && !brick.spare);
   const copies = Math.max(0, ...Object.values(state.volumes).map((volume) => volume.copies));
   const isEnough = up.length >= copies;
@@ -183,19 +185,20 @@ function draining(facts: HealthInput, brick: BrickRecord): Finding {
       advice: limit.advice,
     };
   }
+  const hindrance = copyHindrance(facts);
   return {
     ...common,
     what: moving ? `brick ${number} is being drained` : `brick ${number} is drained`,
-    doing: copyingText(facts, brick, null),
+    doing: copyingText(facts, brick, hindrance),
     advice: moving
-      ? `wait, or \`endisk brick drain ${number} --cancel\``
+      ? `${hindrance?.advice ?? "wait"}, or \`endisk brick drain ${number} --cancel\``
       : `\`endisk brick remove ${number}\``,
   };
 }
 
 function drainingDown(facts: HealthInput, brick: BrickRecord): Finding {
   const { number, moving, downSinceMs } = brick;
-  const limit = repairLimit(facts.state);
+  const limit = copyHindrance(facts);
   return {
     code: "brick_down",
     subject: `brick ${number}`,

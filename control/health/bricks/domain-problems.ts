@@ -86,7 +86,8 @@ function votesTogether(state: ClusterState, bricks: readonly BrickRecord[]): Fin
       const common = { subject: "cluster", what, sinceMs: 0 };
       if (spread !== rackOf && spread !== domainOf) {
         const doing = "votes are divided as soon as there are three failure domains";
-        const advice = "add a brick in a third one; a witness is enough";
+        const advice =
+          "add a brick in a third one; a witness is enough, if each of the two has space for one copy of all data";
         return [{ ...common, code: "domain_decides", doing, advice }];
       }
       const doing = "votes move to other failure domains, once their bricks and all voters are up";
@@ -131,9 +132,13 @@ function copiesTogether({ state, stats }: HealthInput, bricks: readonly BrickRec
 
 /** The name of a failure domain with over twice the free space of all others, or null. */
 export function domainWithSurplus(state: ClusterState): string | null {
-  const of = domainsOf(state).strictOf;
-  if (of === null) return null;
+  const { strictOf, levels } = domainsOf(state);
   const lasting = Object.values(state.bricks).filter(isLasting);
+  // Domains of one brick each become strict with the next brick, so the advice holds for them too.
+  const [rackOf] = levels;
+  const areNamed = lasting.every(({ machine }) => machine !== undefined);
+  const of = strictOf ?? (areNamed && groupsOf(lasting, rackOf).length > 2 ? rackOf : null);
+  if (of === null) return null;
   const freeOn = (bricks: readonly BrickRecord[]) =>
     bricks.reduce((sum, brick) => sum + freeBytesOf(brick), 0);
   const freeBytes = freeOn(lasting);

@@ -16,7 +16,7 @@ import {
   mayLackChunks,
   volumesNeeding,
 } from "../safety.ts";
-import { lacksSpace } from "../space-problems.ts";
+import { volumesLosingSpace } from "../space-problems.ts";
 import { repairLimit } from "../volumes/copy-limit.ts";
 
 /**
@@ -60,6 +60,10 @@ export function pausingVolumes({ state }: Facts, bricks: readonly BrickNumber[])
 /** A raise counts only once it is complete, because it may wait for space without end. */
 function hasOneCopy({ copies, copiesMade = copies }: VolumeRecord): boolean {
   return copiesMade === 1;
+}
+
+function redundantNames(volumes: readonly VolumeRecord[]): string[] {
+  return volumes.filter((volume) => !hasOneCopy(volume)).map(({ name }) => name);
 }
 
 /** Whether nothing is left to recover: the cluster survives as much as its layout allows. */
@@ -118,9 +122,7 @@ function dataObstacles(facts: Facts, gone: readonly BrickNumber[]): string[] {
   const weak = holders
     .filter((brick) => gone.includes(brick.number) || lacking.includes(brick))
     .map(({ number }) => number);
-  const names = volumesNeeding(facts, weak)
-    .filter((volume) => !hasOneCopy(volume))
-    .map(({ name }) => name);
+  const names = redundantNames(volumesNeeding(facts, weak));
   if (names.length > 0) {
     return [`some data of ${listText(names, namesMax)} may be only on ${bricksText(weak)}`];
   }
@@ -148,14 +150,10 @@ function writeObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[
 
 /** Volumes that lack space already are no obstacle, or a full cluster could never be restarted. */
 function fullBrickObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] {
-  const bricks = { ...state.bricks };
-  for (const number of gone) bricks[number] = { ...bricks[number]!, reachable: false };
-  const after = { ...state, bricks };
-  const names = Object.values(state.volumes)
-    .filter((volume) => !(volume.readOnly || hasOneCopy(volume)))
-    .filter((volume) => lacksSpace(after, volume) && !lacksSpace(state, volume))
-    .map(({ name }) => name);
-  const full = numbersOf(Object.values(bricks).filter((it) => it.full && isReachable(it)));
+  const stopped = gone.map((number) => ({ ...state.bricks[number]!, reachable: false }));
+  const names = redundantNames(volumesLosingSpace(state, stopped));
+  const left = dataBricks(state).filter(({ number }) => !gone.includes(number));
+  const full = numbersOf(left.filter((brick) => brick.full));
   if (names.length === 0 || full.length === 0) return [];
   const why = `${bricksText(full)} ${isAre(full.length)} full`;
   return [`writes to ${listText(names, namesMax)} would wait for space, because ${why}`];

@@ -152,8 +152,8 @@ test("writes wait while data move to a new brick, also with a pinned volume", ()
   assert.equal(isSpaceExhausted(cluster.state, 2), true);
   join(cluster);
   assert.equal(isSpaceExhausted(cluster.state, 2), false);
-  // While a volume gets more copies, the new brick no longer counts as stranded.
-  cluster.ok({ type: "protectVolume", name: "red", copies: 3 });
+  // During a drain, the new brick no longer counts as stranded.
+  cluster.ok({ type: "drainBrick", number: 1, drain: true });
   assert.deepEqual(strandedBricks(cluster.state), []);
   assert.equal(isSpaceExhausted(cluster.state, 2), false);
 });

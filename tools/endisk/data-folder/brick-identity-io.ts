@@ -350,10 +350,8 @@ async function joinOne(
     });
     if (reply.ok) {
       const { clusterId, number, secret, peers } = reply.value;
-      options.log(
-        `joined cluster ${clusterId} as brick ${number}, offering ${sizeText(brick.capacityBytes)}`,
-        "info",
-      );
+      const role = witness ? "a witness" : `offering ${sizeText(brick.capacityBytes)}`;
+      options.log(`joined cluster ${clusterId} as brick ${number}, ${role}`, "info");
       return { identity: { ...brick, clusterId, number, uuid, origin: "join", peers }, secret };
     }
     const { code, message } = reply.fault;
