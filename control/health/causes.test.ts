@@ -199,7 +199,7 @@ test("a rebuild without free space advises adding a brick instead of waiting", (
   const [problem] = problemsOf(withStats(lost, 1, { repairStuck: 2 }));
   assert.equal(problem!.code, "brick_removed");
   assert.match(problem!.doing, /cannot be completed: no running brick has the data, or space/);
-  assert.match(problem!.advice, /or add one$/);
+  assert.match(problem!.advice, /^add a brick$/);
 });
 
 test("writes that lack copies are a problem before repair has counted them", () => {

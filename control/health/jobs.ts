@@ -230,9 +230,12 @@ export function copyHindrance({ state, stats }: HealthInput): CopyLimit | null {
   const limit = repairLimit(state);
   const isStuck = sumOf(stats, ({ repairStuck }) => repairStuck) > 0;
   if (limit !== null || !isStuck || sumOf(stats, leftBytesOf) > 0) return limit;
+  const isAnyAway = Object.values(state.bricks).some(
+    (brick) => brick.status !== "removed" && !isReachable(brick),
+  );
   return {
     what: "no running brick has the data, or space for it",
-    advice: "start the bricks that are down, or add one",
+    advice: isAnyAway ? "start the bricks that are down, or add one" : "add a brick",
   };
 }
 

@@ -27,7 +27,7 @@ export function spaceHolders(
   const parts = [
     unevenDomains(facts),
     ...drains(facts),
-    unusedSpare(facts),
+    ...spares(facts),
     heldByDeleted(facts, mapped),
     heldBySnapshots(facts, mapped),
   ].flatMap((part) => part ?? []);
@@ -47,15 +47,13 @@ function unevenDomains({ state }: HealthInput): SpaceHolders | null {
   };
 }
 
-function unusedSpare({ state }: HealthInput): SpaceHolders | null {
-  const spare = Object.values(state.bricks).find(
-    ({ status, spare, witness }) => status === "up" && spare && !witness,
-  );
-  if (spare === undefined) return null;
-  return {
-    what: `brick ${spare.number} is a spare, so its space is not used`,
-    advice: `\`endisk brick use ${spare.number}\` puts the spare into use`,
-  };
+function spares({ state }: HealthInput): SpaceHolders[] {
+  return Object.values(state.bricks)
+    .filter(({ status, spare, witness }) => status === "up" && spare && !witness)
+    .map(({ number }) => ({
+      what: `brick ${number} is a spare, so its space is not used`,
+      advice: `\`endisk brick use ${number}\` puts brick ${number} into use`,
+    }));
 }
 
 function drains({ state }: HealthInput): SpaceHolders[] {

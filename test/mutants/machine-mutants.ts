@@ -305,8 +305,8 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "full machines: all data count with the most copies",
       file: "control/api/space/space-needs.ts",
-      text: "storedBytes / volume.copies",
-      instead: "storedBytes / mostFirst[0]!.copies",
+      text: "storedBytes / madeOf(volume)",
+      instead: "0",
       scenario: "an empty volume with more copies does not make a drain seem to fit",
     },
     {
@@ -327,7 +327,7 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "full machines: EXTENDED COPY only counts copies",
       file: "brick/volume/gateway/piece-write.ts",
-      text: "!canTakeWrite(attached.state(), attached.record, kept.holders)",
+      text: "!canReferTo(attached.state(), attached.record, kept.holders)",
       instead: "kept.holders.length < 2",
       scenario: "EXTENDED COPY does not count on copies that are all on one machine, or gone",
     },
@@ -341,7 +341,7 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "can-stop: full bricks are overlooked",
       file: "control/health/bricks/stopping.ts",
-      text: "    ...fullBrickObstacles(facts, gone),\n",
+      text: ", ...fullBrickObstacles(facts, bricks)",
       instead: "",
       scenario: "can-stop refuses while writes would wait for the last other machine with space",
     },

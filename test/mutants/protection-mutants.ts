@@ -57,7 +57,7 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "redundancy: EXTENDED COPY refers to chunks with too few copies",
       file: "brick/volume/gateway/copy-carrier.ts",
-      text: "!canTakeWrite(state, record, bricksOf(chunk))",
+      text: "!canReferTo(state, record, bricksOf(chunk))",
       instead: "false",
       scenario: "EXTENDED COPY from a volume with fewer copies answers with all of the target's",
     },

@@ -260,8 +260,8 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "status: a repair without space advises to wait",
       file: "control/health/bricks/absence-problems.ts",
-      text: "const limit = copyHindrance(facts);",
-      instead: "const limit = repairLimit(facts.state);",
+      text: "const limit = copyHindrance(facts);\n  const remove",
+      instead: "const limit = repairLimit(facts.state);\n  const remove",
       scenario: "a rebuild without free space advises adding a brick instead of waiting",
     },
     {

@@ -225,6 +225,18 @@ export function canTakeWrite(
   );
 }
 
+/** Like `canTakeWrite`, for a reference to existing copies. Those on draining bricks count. */
+export function canReferTo(
+  state: ClusterState,
+  volume: { copies: number; degradedWrites: boolean },
+  holders: readonly BrickNumber[],
+): boolean {
+  return (
+    holders.length >= copiesNeeded(state, volume) &&
+    !lacksSecondDomain(state, holders, volume.copies, writingBricks(state).lasting)
+  );
+}
+
 /**
  * How many copies a write must make now. If the volume allows degraded writes, its copy count is
  * capped at the number of writable bricks in the committed cluster state.

@@ -1,6 +1,6 @@
 import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
-import { canTakeWrite, missingPin } from "../../cluster/placement/redundancy.ts";
+import { canReferTo, missingPin } from "../../cluster/placement/redundancy.ts";
 import { mayBeConverted } from "../../cluster/volume-codes.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
@@ -71,7 +71,7 @@ export class CopyCarrier {
     if (!chunks.every(isAsWritten)) return true;
     const state = this.#attached.state();
     const bricksOf = ({ holders }: Extent) => holders.filter((at) => !isGone(state, at));
-    if (chunks.some((chunk) => !canTakeWrite(state, record, bricksOf(chunk)))) return true;
+    if (chunks.some((chunk) => !canReferTo(state, record, bricksOf(chunk)))) return true;
     return chunks.some(({ holders }) => missingPin(state, record, holders) !== null);
   }
 

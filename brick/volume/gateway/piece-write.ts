@@ -4,7 +4,7 @@ import { newOwner, noOwner, type OwnedKey, type Owner } from "../../chunk/owner.
 import { replicasOf, shardOf } from "../../cluster/cluster-state.ts";
 import { takeInlineChunks } from "../../cluster/placement/full-bricks.ts";
 import { openPin } from "../../cluster/placement/pins.ts";
-import { canTakeWrite, copiesNeeded } from "../../cluster/placement/redundancy.ts";
+import { canReferTo, copiesNeeded } from "../../cluster/placement/redundancy.ts";
 import type { GroupPart, MapChange } from "../../map/messages/group.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import { lostKey } from "../../map/table/grain.ts";
@@ -256,7 +256,7 @@ export class PieceWrite {
     const guarded = (kept: Guarded) => {
       if (this.#ended) return;
       // A holder has gone down, or has released the chunk, since the source was looked up.
-      if (!canTakeWrite(attached.state(), attached.record, kept.holders) && missed()) return;
+      if (!canReferTo(attached.state(), attached.record, kept.holders) && missed()) return;
       this.#commit({ key: source.key, ...kept, inline: null });
     };
     this.#storing = attached.writer.guard(source, guarded, missed);

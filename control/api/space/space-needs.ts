@@ -75,21 +75,26 @@ function outsideBytes(facts: Facts, open: "freeBytes" | "growBytes"): number {
 /** A low estimate for one copy of all data that have redundancy, without the `ignored` volumes. */
 function protectedBytes(facts: Facts, ignored: readonly VolumeRecord[] = []): number {
   const { counted = [], others = [] } = Object.groupBy(keptVolumes(facts.state), (volume) =>
-    (volume.copiesMade ?? volume.copies) > 1 && !ignored.includes(volume) ? "counted" : "others",
+    madeOf(volume) > 1 && !ignored.includes(volume) ? "counted" : "others",
   );
   if (counted.length === 0) return 0;
   const { sizeOf } = sizesIn(facts);
   const otherBytes = sumOf(others, (volume) => sizeOf(volume, true).storedBytes);
-  let leftBytes = Math.max(0, usedBytesIn(facts) - otherBytes);
+  const usedBytes = Math.max(0, usedBytesIn(facts) - otherBytes);
+  let leftBytes = usedBytes;
   let copyBytes = 0;
   // Volumes may share data, so those with the most copies explain as much space as they can.
-  const mostFirst = counted.toSorted((a, b) => b.copies - a.copies);
-  for (const volume of mostFirst) {
+  for (const volume of counted.toSorted((a, b) => madeOf(b) - madeOf(a))) {
     const storedBytes = Math.min(leftBytes, sizeOf(volume, true).storedBytes);
     leftBytes -= storedBytes;
-    copyBytes += storedBytes / volume.copies;
+    copyBytes += storedBytes / madeOf(volume);
   }
-  return copyBytes + leftBytes / mostFirst[0]!.copies;
+  const copiesMax = counted.reduce((most, { copies }) => Math.max(most, copies), 0);
+  return Math.max(copyBytes, usedBytes / copiesMax);
+}
+
+function madeOf({ copies, copiesMade = copies }: VolumeRecord): number {
+  return copiesMade;
 }
 
 export function pinNeed(facts: Facts, volume: VolumeRecord, number: BrickNumber): SpaceNeed {
@@ -253,7 +258,7 @@ function sizesIn(facts: Facts) {
       (it) => it.bytes,
     );
     const dataBytes = (mapped.get(volume.branch) ?? 0) + (withPast ? pastBytes : 0);
-    const copies = volume.copiesMade ?? volume.copies;
+    const copies = madeOf(volume);
     const coding = changesForm(volume) ? codingOf(facts, volume) : undefined;
     if (!coding?.dataBytes) return { storedBytes: dataBytes * copies, cost: copies };
     const codedShare = coding.codedBytes / coding.dataBytes;

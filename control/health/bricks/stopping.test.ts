@@ -62,9 +62,9 @@ test("a volume that takes no writes with fewer copies needs that many bricks to 
 test("beside a full brick no other can stop, unless writes lack space anyway", () => {
   const facts = withBrick(well, 3, { full: true });
   assert.deepEqual(stopObstacles(facts, [1]), [
-    "writes to disk0 would wait for space, because brick 3 is full",
+    "writes to disk0 would wait for space, because brick 3 is full (add a brick, or delete data)",
   ]);
-  assert.deepEqual(avoidableObstacles(facts, [1]), []);
+  assert.deepEqual(avoidableObstacles(withStats(facts, 2, { repairShort: 1 }), [1]), []);
   assert.deepEqual(stopObstacles(facts, [3]), []);
   assert.deepEqual(stopObstacles(withBrick(facts, 2, { full: true }), [1]), []);
 });

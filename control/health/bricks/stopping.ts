@@ -31,13 +31,16 @@ const namesMax = 8;
 
 /** Why some volume would not be served if these bricks stopped now. Empty if all would be. */
 export function stopObstacles(facts: Facts, bricks: readonly BrickNumber[]): string[] {
-  const gone = [...new Set([...bricks, ...silentBricks(facts)])];
+  return [...redundancyObstacles(facts, bricks), ...fullBrickObstacles(facts, bricks)];
+}
+
+function redundancyObstacles(facts: Facts, bricks: readonly BrickNumber[]): string[] {
+  const gone = goneWith(facts, bricks);
   return [
     ...quorumObstacles(facts, gone),
     ...mapObstacles(facts, gone),
     ...dataObstacles(facts, gone),
     ...writeObstacles(facts, gone),
-    ...fullBrickObstacles(facts, gone),
   ];
 }
 
@@ -46,7 +49,7 @@ export function stopObstacles(facts: Facts, bricks: readonly BrickNumber[]): str
  * unavoidable, but not what would pass by waiting, such as a brick that has not caught up.
  */
 export function avoidableObstacles(facts: Facts, bricks: readonly BrickNumber[]): string[] {
-  return isRecovered(facts) ? [] : stopObstacles(facts, bricks);
+  return isRecovered(facts) ? [] : redundancyObstacles(facts, bricks);
 }
 
 /** The names of the volumes with one copy, which may pause while these bricks are stopped. */
@@ -99,6 +102,10 @@ function silentBricks({ state, stats }: Facts): BrickNumber[] {
     .map(({ number }) => number);
 }
 
+function goneWith(facts: Facts, bricks: readonly BrickNumber[]): BrickNumber[] {
+  return [...new Set([...bricks, ...silentBricks(facts)])];
+}
+
 function quorumObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] {
   const voters = Object.values(state.bricks).filter(({ voter }) => voter);
   const left = voters.filter((brick) => isReachable(brick) && !gone.includes(brick.number));
@@ -149,12 +156,14 @@ function writeObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[
 }
 
 /** Volumes that lack space already are no obstacle, or a full cluster could never be restarted. */
-function fullBrickObstacles({ state }: Facts, gone: readonly BrickNumber[]): string[] {
+function fullBrickObstacles(facts: Facts, bricks: readonly BrickNumber[]): string[] {
+  const { state } = facts;
+  const gone = goneWith(facts, bricks);
   const stopped = gone.map((number) => ({ ...state.bricks[number]!, reachable: false }));
   const names = redundantNames(volumesLosingSpace(state, stopped));
   const left = dataBricks(state).filter(({ number }) => !gone.includes(number));
   const full = numbersOf(left.filter((brick) => brick.full));
   if (names.length === 0 || full.length === 0) return [];
-  const why = `${bricksText(full)} ${isAre(full.length)} full`;
+  const why = `${bricksText(full)} ${isAre(full.length)} full (add a brick, or delete data)`;
   return [`writes to ${listText(names, namesMax)} would wait for space, because ${why}`];
 }

@@ -198,6 +198,7 @@ test("a second copy waits rather than join the first on its machine", async () =
   await cluster.submit({ type: "protectVolume", name: volumeName, copies: 2 });
   await cluster.run(60_000);
   assert.match(await statusText(cluster), /copies_blocked/);
+  await host.overfill();
   assert.equal(isAnyTogether(cluster), false);
 });
 
@@ -208,7 +209,7 @@ test("can-stop refuses while writes would wait for the last other machine with s
   await cluster.join();
   await cluster.run(30_000);
   const { reasons } = await cluster.api("GET /v1/bricks/{number}/can-stop", { number: 5 });
-  assert.match(reasons.join(), /would wait for space, because bricks 3, 4 are full$/);
+  assert.match(reasons.join(), /would wait for space, because bricks 3, 4 are full/);
   await cluster.takeDown(5);
   const writing = host.fill({ first: host.filledCount, count: blocksIn(4) });
   const status = await statusText(cluster);

@@ -29,7 +29,7 @@ export function addUpgrade(endisk: Command): void {
   const upgrade = endisk
     .command("upgrade")
     .description("Restart one machine after the other into the build that is installed on it")
-    .option("--allow-pause", "go on even if too few machines are left to serve during a restart")
+    .option("--allow-pause", "go on even if too few machines, or only full ones, are left to serve")
     .option("--timeout <DURATION>", "stop if a machine's turn takes longer than this", "10m")
     .option("--finish", "raise the feature level; after that there is no way back");
   withExamples(
