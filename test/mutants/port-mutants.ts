@@ -121,6 +121,15 @@ export const portMutants: readonly Mutant[] = [
       scenario: "a sign-in waits for only one hash during a flood",
     },
   ]),
+  ...inFile("test/real/reverse-proxy.test.ts", [
+    {
+      name: "up: a later start prints no login link",
+      file: "tools/endisk/up/owner-link.ts",
+      text: "{ user: owner }",
+      instead: '{ user: owner, role: "admin" as const }',
+      scenario: "a later start prints a link that works, until people have users of their own",
+    },
+  ]),
   ...inFile("control/api/reverse-proxy.test.ts", [
     {
       name: "port: a forwarded address keeps its zone",

@@ -14,7 +14,6 @@ import { endProcess } from "../harness/end-process-io.ts";
 import { freePort } from "../harness/free-port-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { hangMsMax } from "../harness/wait-io.ts";
-import { isRelease } from "../tiers/run-size.ts";
 
 /** Runs the guide's example for nginx. Only its ports and the paths of its files are changed. */
 
@@ -145,19 +144,16 @@ test("wrong passwords slow down their own address, not everybody behind the prox
   assert.equal(await statusOf("/end/v1/session", { input: { name: "owner", password } }), 200);
 });
 
-if (isRelease) {
-  test("a later start prints a link that works, until people have users of their own", async () => {
-    const signIn = (name: string, link: string) =>
-      statusOf("/end/v1/session/first", { input: { code: link.split("#")[1], name, password } });
+test("a later start prints a link that works, until people have users of their own", async () => {
+  const signIn = (name: string, link: string) =>
+    statusOf("/end/v1/session/first", { input: { code: link.split("#")[1], name, password } });
+  for (let start = 0; start < 2; start += 1) {
     await cluster.stop();
     await cluster.start();
     assert.equal(await signIn("owner", cluster.dashboardLink), 200);
-    assert.equal(
-      await signIn("ada", (await cluster.callApi("POST /v1/login-links")).links[0]!),
-      200,
-    );
-    await cluster.stop();
-    await cluster.start();
-    assert.equal(cluster.dashboardLink, `${origin}/end/`);
-  });
-}
+  }
+  assert.equal(await signIn("ada", (await cluster.callApi("POST /v1/login-links")).links[0]!), 200);
+  await cluster.stop();
+  await cluster.start();
+  assert.equal(cluster.dashboardLink, `${origin}/end/`);
+});

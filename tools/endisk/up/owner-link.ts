@@ -14,8 +14,8 @@ const linkMinutes = 24 * 60;
 export async function ownerLink(api: Api): Promise<string | null> {
   const users = await api("GET /v1/users");
   if (!users.ok || users.value.items.some(({ name }) => name !== owner)) return null;
-  const user = users.value.items.length === 0 ? undefined : owner;
-  const made = await api("POST /v1/login-links", { role: "admin", user, minutes: linkMinutes });
+  const who = users.value.items.length === 0 ? { role: "admin" as const } : { user: owner };
+  const made = await api("POST /v1/login-links", { ...who, minutes: linkMinutes });
   return made.ok ? (made.value.links[0]?.replace("#", `?as=${owner}#`) ?? null) : null;
 }
 
