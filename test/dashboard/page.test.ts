@@ -46,7 +46,7 @@ const places = [
 
 /** The gate looks at every page on a desk, and at the fullest ones on a phone. */
 const phonePlaces = sized<readonly string[]>({
-  gate: ["/", "/volumes/postgres-main", "/backups"],
+  gate: ["/", "/volumes", "/volumes/postgres-main", "/backups"],
   release: places,
 });
 
@@ -99,6 +99,7 @@ const painted = `new Promise((resolve) =>
 test("no page shifts on a phone, whichever of its lists arrives first", async () => {
   const { page, context } = await visit(browser, phone);
   const held: Route[] = [];
+  const moved: string[] = [];
   await page.route(/\/v1\/(?!live|session)/, (route) => void held.push(route));
   for (const place of phonePlaces) {
     for (const order of ["shift", "pop"] as const) {
@@ -113,9 +114,10 @@ test("no page shifts on a phone, whichever of its lists arrives first", async ()
         await (await route.request().response())?.finished();
         await page.evaluate(painted);
       }
-      assert.deepEqual(await movedParts(page), [], `${place}, ${order}`);
+      for (const part of await movedParts(page)) moved.push(`${place}, ${order}: ${part}`);
     }
   }
+  assert.deepEqual(moved, []);
   await context.close();
 });
 

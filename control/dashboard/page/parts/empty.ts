@@ -42,3 +42,8 @@ export function logo() {
     <rect class="next" x="17.1" y="4.5" width="8.4" height="4.6" rx="1" />
   </svg>`;
 }
+
+/** Stands for a panel that may yet appear. It hides what follows, which that would push down. */
+export function pendingPanel() {
+  return html`<div key="pending" class="pending-panel"></div>`;
+}

@@ -4,6 +4,7 @@ import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
+import { pendingPanel } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
 import { dateTimeText, spanText } from "../text/date-time.ts";
@@ -17,7 +18,8 @@ export function DeletedVolumes() {
   const [destroyed, destroy] = useState<DeletedVolume | null>(null);
   const count = live.overview.counts.volumes;
   const answer = useList("GET /v1/deleted-volumes", {}, `${count} ${changes}`);
-  if (!answer?.ok || answer.value.length === 0) return null;
+  if (answer === null) return pendingPanel();
+  if (!answer.ok || answer.value.length === 0) return null;
   const onClose = () => {
     restore(null);
     destroy(null);

@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import type { Snapshot } from "../../../api/resources/snapshot-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
+import { pendingPanel } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
 import { CloneVolume, DeleteSnapshot } from "../snapshots/past-question.ts";
@@ -23,7 +24,8 @@ export function KeptSnapshots() {
   const [asked, ask] = useState<(Kept & { question: unknown }) | null>(null);
   const version = `${live.overview.events[0]?.sequence} ${changes}`;
   const answer = useList("GET /v1/snapshots", { kept: true }, version);
-  const all = (answer?.ok ? answer.value : []).flatMap((snapshot) =>
+  if (answer === null) return pendingPanel();
+  const all = (answer.ok ? answer.value : []).flatMap((snapshot) =>
     snapshot.members.filter(({ destroyed }) => destroyed).map((volume) => ({ snapshot, volume })),
   );
   if (all.length === 0) return null;
