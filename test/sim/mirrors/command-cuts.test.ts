@@ -197,7 +197,9 @@ for (const [command, verb] of Object.entries(verbs)) {
   })) {
     test(`mirror ${command} is whole or absent after a power cut in ${victim}`, async (t) => {
       const stepCount = await runWithCut(verb, victim, 0);
-      const stride = Math.ceil(stepCount / cutsMax);
+      // An offer takes no step at the other site, so there is nothing to cut there.
+      assert.ok(stepCount > 0 || victim !== (verb.victim ?? verb.at), "no step was seen");
+      const stride = Math.max(1, Math.ceil(stepCount / cutsMax));
       t.diagnostic(`${stepCount} steps, in strides of ${stride}`);
       for (let step = Math.ceil(stride / 2); step <= stepCount; step += stride) {
         await runWithCut(verb, victim, step).catch((cause) => {
