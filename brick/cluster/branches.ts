@@ -31,6 +31,11 @@ export type ColdForm = Pick<VolumeRecord, "dataFragments" | "compress" | "coldAt
 /** How many copies are wanted, and how many all data have. They differ while copies are raised. */
 export type Copies = Required<Pick<VolumeRecord, "copies" | "copiesMade">>;
 
+/** How many copies all data of the volume have been given. Lost bricks are not subtracted. */
+export function copiesMadeOf(volume: VolumeRecord): number {
+  return volume.copiesMade ?? volume.copies;
+}
+
 /** A user of address map data: a volume, a snapshot, or a series of recovery points. */
 export interface Reader extends Copies {
   readonly form: ColdForm;
@@ -323,7 +328,8 @@ function asReader(volume: VolumeRecord): Reader {
 /** The volume's redundancy settings: its number of copies, its cold form and its pinned copy. */
 function redundancyOf(volume: VolumeRecord | undefined): Omit<Reader, "points"> {
   if (volume === undefined) return { copies: 0, copiesMade: 0, form: {} };
-  const { uuid, copies, copiesMade = copies, pin } = volume;
+  const { uuid, copies, pin } = volume;
+  const copiesMade = copiesMadeOf(volume);
   const form = sharedForm(volume, volume);
   return { copies, copiesMade, form, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
 }

@@ -1,3 +1,4 @@
+import { copiesMadeOf } from "./branches.ts";
 import {
   type BrickRecord,
   brickOf,
@@ -84,7 +85,7 @@ export function volumesIn(state: ClusterState, shards: readonly number[]): Volum
 export function copiesLeft(state: ClusterState, volume: VolumeRecord): number {
   const isLost = (brick: BrickRecord) => brick.moving && !mayHoldChunks(brick);
   const lostCount = Object.values(state.bricks).filter(isLost).length;
-  const left = (volume.copiesMade ?? volume.copies) - lostCount;
+  const left = copiesMadeOf(volume) - lostCount;
   if (left > 0) return left;
   const isFound = (shard: number) => {
     const loss = lossChecksOf(state).shards[shard]?.loss;

@@ -1,3 +1,4 @@
+import { copiesMadeOf } from "../../brick/cluster/branches.ts";
 import {
   type BrickRecord,
   type ClusterState,
@@ -59,7 +60,7 @@ export function volumesNeeding(facts: Facts, bricks: readonly number[]): VolumeR
   const { state } = facts;
   const needed = [...Object.values(state.volumes), ...Object.values(state.destroyed ?? {})];
   return needed.filter((volume) => {
-    const copies = volume.copiesMade ?? volume.copies;
+    const copies = copiesMadeOf(volume);
     const domains = mayHaveFragments(facts, volume) ? Math.min(2, copies) : copies;
     return bricks.length >= copies && !areTogether(state, bricks, domains);
   });

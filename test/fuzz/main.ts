@@ -93,7 +93,7 @@ async function growthText(from: Memory): Promise<string> {
   const now = await memoryNow();
   const resident = now.resident - from.resident;
   const used = now.used - from.used;
-  const text = `memory +${resident.toFixed(0)} MiB resident, +${used.toFixed(1)} MiB used`;
+  const text = `memory growth ${resident.toFixed(0)} MiB resident, ${used.toFixed(1)} MiB used`;
   if (resident <= growthMiBMax && used <= usedGrowthMiBMax) return text;
   process.stdout.write(`VIOLATED: ${text}\n`);
   process.exit(1);

@@ -305,9 +305,23 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "full machines: all data count with the most copies",
       file: "control/api/space/space-needs.ts",
-      text: "storedBytes / madeOf(volume)",
+      text: "storedBytes / copiesMadeOf(volume)",
       instead: "0",
       scenario: "an empty volume with more copies does not make a drain seem to fit",
+    },
+    {
+      name: "full machines: data count with copies that are not made",
+      file: "control/api/space/space-needs.ts",
+      text: "storedBytes / copiesMadeOf(volume)",
+      instead: "storedBytes / volume.copies",
+      scenario: "copies that are not made yet do not make a drain seem to fit",
+    },
+    {
+      name: "full machines: EXTENDED COPY ignores copies on draining bricks",
+      file: "brick/cluster/placement/redundancy.ts",
+      text: "holders.length >= copiesNeeded(state, volume)",
+      instead: "canTakeWrite(state, volume, holders)",
+      scenario: "EXTENDED COPY shares chunks that have a copy on a draining brick",
     },
     {
       name: "full machines: a witness stops writes",

@@ -248,7 +248,7 @@ export const tenantMutants: readonly Mutant[] = [
     {
       name: "raises: a stop counts on copies that are not made",
       file: "control/health/safety.ts",
-      text: "volume.copiesMade ?? volume.copies",
+      text: "copiesMadeOf(volume)",
       instead: "volume.copies",
       scenario: "copies that are still being made do not count for a stop",
     },

@@ -1,4 +1,4 @@
-import { Branches, historyOf } from "../../../brick/cluster/branches.ts";
+import { Branches, copiesMadeOf, historyOf } from "../../../brick/cluster/branches.ts";
 import {
   type BrickRecord,
   type ClusterState,
@@ -75,7 +75,7 @@ function outsideBytes(facts: Facts, open: "freeBytes" | "growBytes"): number {
 /** A low estimate for one copy of all data that have redundancy, without the `ignored` volumes. */
 function protectedBytes(facts: Facts, ignored: readonly VolumeRecord[] = []): number {
   const { counted = [], others = [] } = Object.groupBy(keptVolumes(facts.state), (volume) =>
-    madeOf(volume) > 1 && !ignored.includes(volume) ? "counted" : "others",
+    copiesMadeOf(volume) > 1 && !ignored.includes(volume) ? "counted" : "others",
   );
   if (counted.length === 0) return 0;
   const { sizeOf } = sizesIn(facts);
@@ -84,17 +84,13 @@ function protectedBytes(facts: Facts, ignored: readonly VolumeRecord[] = []): nu
   let leftBytes = usedBytes;
   let copyBytes = 0;
   // Volumes may share data, so those with the most copies explain as much space as they can.
-  for (const volume of counted.toSorted((a, b) => madeOf(b) - madeOf(a))) {
+  for (const volume of counted.toSorted((a, b) => copiesMadeOf(b) - copiesMadeOf(a))) {
     const storedBytes = Math.min(leftBytes, sizeOf(volume, true).storedBytes);
     leftBytes -= storedBytes;
-    copyBytes += storedBytes / madeOf(volume);
+    copyBytes += storedBytes / copiesMadeOf(volume);
   }
   const copiesMax = counted.reduce((most, { copies }) => Math.max(most, copies), 0);
   return Math.max(copyBytes, usedBytes / copiesMax);
-}
-
-function madeOf({ copies, copiesMade = copies }: VolumeRecord): number {
-  return copiesMade;
 }
 
 export function pinNeed(facts: Facts, volume: VolumeRecord, number: BrickNumber): SpaceNeed {
@@ -258,7 +254,7 @@ function sizesIn(facts: Facts) {
       (it) => it.bytes,
     );
     const dataBytes = (mapped.get(volume.branch) ?? 0) + (withPast ? pastBytes : 0);
-    const copies = madeOf(volume);
+    const copies = copiesMadeOf(volume);
     const coding = changesForm(volume) ? codingOf(facts, volume) : undefined;
     if (!coding?.dataBytes) return { storedBytes: dataBytes * copies, cost: copies };
     const codedShare = coding.codedBytes / coding.dataBytes;

@@ -1,3 +1,4 @@
+import { copiesMadeOf } from "../../../brick/cluster/branches.ts";
 import {
   isReachable,
   keptVolumes,
@@ -61,8 +62,8 @@ export function pausingVolumes({ state }: Facts, bricks: readonly BrickNumber[])
 }
 
 /** A raise counts only once it is complete, because it may wait for space without end. */
-function hasOneCopy({ copies, copiesMade = copies }: VolumeRecord): boolean {
-  return copiesMade === 1;
+function hasOneCopy(volume: VolumeRecord): boolean {
+  return copiesMadeOf(volume) === 1;
 }
 
 function redundantNames(volumes: readonly VolumeRecord[]): string[] {
@@ -72,7 +73,7 @@ function redundantNames(volumes: readonly VolumeRecord[]): string[] {
 /** Whether nothing is left to recover: the cluster survives as much as its layout allows. */
 export function isRecovered(facts: Facts): boolean {
   const { state, stats } = facts;
-  const made = keptVolumes(state).map(({ copies, copiesMade = copies }) => copiesMade);
+  const made = keptVolumes(state).map(copiesMadeOf);
   const wantedOf = replicasNow(state, Math.max(2, ...made));
   const bricks = Object.values(state.bricks);
   // Repair never ends for data that are lost, or that want more copies than there are bricks.

@@ -115,6 +115,21 @@ test("EXTENDED COPY does not count on copies that are all on one machine, or gon
   }
 });
 
+test("EXTENDED COPY shares chunks that have a copy on a draining brick", async () => {
+  const { cluster, host } = await startUneven();
+  await cluster.volume("target");
+  await host.append(blocksIn(20));
+  await cluster.submit({ type: "drainBrick", number: 4, drain: true });
+  await cluster.run(120_000);
+  const { uuid } = cluster.disk.record;
+  const target = cluster.volumeAt(1, "target")!;
+  // The drain has stalled for lack of space, so a copy of the data would be refused.
+  for (let offsetBytes = 0; offsetBytes < 20 * MiB; offsetBytes += MiB) {
+    assert.ok((await host.complete(target.copyFrom({ uuid, offsetBytes }, 0, MiB))).ok);
+  }
+  assert.ok(cluster.state.bricks[4]!.moving);
+});
+
 test("new data are refused in the end, although overwrites give rebalancing ever more to move", async () => {
   const { cluster, host } = await startUneven();
   // These data make machine a look as if it lacked some chunks.
@@ -150,6 +165,15 @@ test("an empty volume with more copies does not make a drain seem to fit", async
   await cluster.volume("wide", { copies: 3 });
   await host.append(blocksIn(16));
   await cluster.run(5000);
+  const refusal = await cluster.at(1).ask("POST /v1/bricks/{number}/drain", { number: 4 });
+  assert.match(JSON.stringify(refusal), /cannot drain brick 4: .* outside the largest failure/);
+});
+
+test("copies that are not made yet do not make a drain seem to fit", async () => {
+  const { cluster, host } = await startUneven();
+  await host.append(blocksIn(16));
+  await cluster.run(5000);
+  await cluster.submit({ type: "protectVolume", name: volumeName, copies: 3 });
   const refusal = await cluster.at(1).ask("POST /v1/bricks/{number}/drain", { number: 4 });
   assert.match(JSON.stringify(refusal), /cannot drain brick 4: .* outside the largest failure/);
 });
