@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { globSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, globSync, readFileSync, rmSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -114,7 +114,8 @@ export class Host {
   /** Switches the host on, and resolves when it takes commands. Units may still be starting. */
   async start(): Promise<void> {
     const socket = join(this.#folder, "agent");
-    rmSync(socket, { force: true });
+    const consoleFile = join(this.#folder, "console");
+    for (const file of [socket, consoleFile]) rmSync(file, { force: true });
     const args = [
       ...emulatorArgs({ root: this.#root, folder: this.#folder, memoryMiB: this.#memoryMiB }),
       ...["-drive", `id=root,file=${this.#folder}/disk.img,format=raw,if=none,cache=unsafe`],
@@ -128,9 +129,14 @@ export class Host {
       ...["-device", "virtio-serial"],
       ...["-device", "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"],
     ];
-    const qemu = spawn(...this.#lab.onBridge("setpriv", args), { stdio: "ignore" });
+    const qemu = spawn(...this.#lab.onBridge("setpriv", args), {
+      stdio: ["ignore", "ignore", "inherit"],
+    });
     const ended = once(qemu, "exit");
-    while (!readdirSync(this.#folder).includes("agent") && qemu.exitCode === null) {
+    // The socket's file appears before QEMU listens on it, and the console's file afterwards.
+    while (!existsSync(consoleFile)) {
+      const end = qemu.exitCode ?? qemu.signalCode;
+      if (end !== null) throw new Error(`${this.name}: QEMU ended at its start, with ${end}`);
       await sleep(pollEveryMs);
     }
     this.#boot = { qemu, ended, agent: new GuestAgent(connect(socket)) };
