@@ -15,12 +15,11 @@ import {
 import type { Replica, ReplicaEffects } from "../map/replica/replica-state.ts";
 import { MapTable } from "../map/table/map-table.ts";
 import {
-  aboveRecords,
   type GrainKey,
   recordKey,
   recordsEnd,
+  tableOfKey,
   tablePrefix,
-  tablePrefixBytes,
   uint32Max,
 } from "../map/table/map-table-keys.ts";
 import { DiskError, type Kv } from "../platform/platform.ts";
@@ -156,8 +155,8 @@ export class StoppedMap {
     for (;;) {
       const first = this.#kv.range(from, recordsEnd, 1)[0]?.[0];
       if (first === undefined || first[1] !== from[1]) return;
-      const [shard, incarnation] = [first.readUInt16BE(2), first.readUInt32BE(4)];
-      from = Buffer.concat([first.subarray(0, tablePrefixBytes), aboveRecords]);
+      const { shard, incarnation, end } = tableOfKey(first);
+      from = end;
       if (known.has(shard)) continue;
       const replica = this.#firstOf(shard);
       // If a shard has several tables, the newest comes last and wins.

@@ -71,6 +71,59 @@ export const scaleMutants: readonly Mutant[] = [
       scenario: "a record that is read ahead after its branch left the cache hides no change",
     },
   ]),
+  ...inFile("brick/map/table/table-sweep.test.ts", [
+    {
+      name: "scale: the sweep reads a discarded table again and again",
+      file: "brick/map/table/table-sweep.ts",
+      text: "this.#tables.delete(name);",
+      instead: "",
+      scenario: "a discarded table is read once, and then the sweep leaves the store alone",
+    },
+    {
+      name: "scale: the sweep keeps searching the store for tables",
+      file: "brick/map/table/table-sweep.ts",
+      text: "undefined ? null :",
+      instead: "undefined ? Buffer.from([keyPrefix]) :",
+      scenario: "a discarded table is read once, and then the sweep leaves the store alone",
+    },
+    {
+      name: "scale: the sweep removes live tables",
+      file: "brick/map/table/table-sweep.ts",
+      text: "!isLive(shard, incarnation)",
+      instead: "true",
+      scenario: "a discarded table is read once, and then the sweep leaves the store alone",
+    },
+    {
+      name: "scale: the sweep misses what a checkpoint writes to a discarded table",
+      file: "brick/map/table/map-table.ts",
+      text: "of written) this",
+      instead: "of written) if (!table.dropped) this",
+      scenario: "records that a running checkpoint writes behind the sweep are removed too",
+    },
+    {
+      name: "scale: the sweep misses tables from before a restart",
+      file: "brick/map/table/table-sweep.ts",
+      text: "this.#search(kv);",
+      instead: "",
+      scenario: "tables from before a restart are removed, whenever they are discarded",
+    },
+  ]),
+  ...inFile("brick/map/replica/backup-replica.slow.test.ts", [
+    {
+      name: "scale: each step of an overlay's merge starts from its first key",
+      file: "brick/map/replica/backup-replica.ts",
+      text: "overlayIncarnation, role.mergedTo)",
+      instead: "overlayIncarnation, null)",
+      scenario: "a large overlay is merged in few passes, with what hosts write behind the cursor",
+    },
+    {
+      name: "scale: an overlay's merge loses writes behind its cursor",
+      file: "brick/map/replica/apply-entry.ts",
+      text: "next === null && after !== null ?",
+      instead: "false ?",
+      scenario: "a large overlay is merged in few passes, with what hosts write behind the cursor",
+    },
+  ]),
   ...inFile("brick/map/table-queries.test.ts", [
     {
       name: "scale: a map record that is not fetched yet is cached as absent",

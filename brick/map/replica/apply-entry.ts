@@ -281,15 +281,24 @@ function noteMapped({ mapped }: Replica, branch: number, moreSectors: number): v
 /** How many overlay records are merged into the base table in one step. */
 const mergeStepGrains = 512;
 
-/** Merges the next batch of overlay records into the base table. True when none are left. */
-export function mergeOverlay(replica: Replica, incarnation: number): boolean {
+/**
+ * Moves the next batch of overlay records into the base table. Returns the cursor for the next
+ * call, or null when the overlay is empty. Without a cursor, each call would pass all records that
+ * earlier ones have removed.
+ */
+export function mergeOverlay(
+  replica: Replica,
+  incarnation: number,
+  after: GrainKey | null,
+): GrainKey | null {
   const { table, shard } = replica;
-  const { entries, next } = table.scan("overlay", shard, incarnation, null, mergeStepGrains);
+  const { entries, next } = table.scan("overlay", shard, incarnation, after, mergeStepGrains);
   for (const { branch, grain, generation, value } of entries) {
     mergeRecord(replica, { branch, grain, generation }, value);
     table.put("overlay", shard, incarnation, { branch, grain, generation }, null);
   }
-  return next === null;
+  // Hosts may have written behind the cursor, so only a scan from the start can end the merge.
+  return next === null && after !== null ? mergeOverlay(replica, incarnation, null) : next;
 }
 
 /** Merges one overlay record into the base, unless the base record is at least as new. */

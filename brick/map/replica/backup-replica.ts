@@ -55,6 +55,7 @@ export function becomeBackupReplica(replica: Replica): void {
     commitOpDue: null,
     lastNeedMs: Number.NEGATIVE_INFINITY,
     incoming: { transfer: 0, partNext: 1, end: false },
+    mergedTo: null,
   };
   replica.effects.wakeAfter(replica.shard, askAfterMs);
 }
@@ -271,7 +272,8 @@ export function wakeBackup(replica: Replica, role: Backup): void {
     if (role.incoming.end && metadata.overlayFrom !== 0) effects.wakeAfter(shard, 10);
     return;
   }
-  if (!mergeOverlay(replica, metadata.overlayIncarnation)) {
+  role.mergedTo = mergeOverlay(replica, metadata.overlayIncarnation, role.mergedTo);
+  if (role.mergedTo !== null) {
     effects.wakeAfter(shard, 0);
     return;
   }

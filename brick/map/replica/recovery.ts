@@ -246,7 +246,9 @@ function mergeOwn(replica: Replica, step: { firstOp: number; lastOp: number }): 
   const own = overlaysOf(replica.metadata);
   const overlay = own.find(({ fromOp, toOp }) => fromOp === firstOp && toOp === lastOp);
   assert(overlay !== undefined, "an overlay to merge is missing");
-  while (!mergeOverlay(replica, overlay.incarnation));
+  let after: GrainKey | null = null;
+  do after = mergeOverlay(replica, overlay.incarnation, after);
+  while (after !== null);
 }
 
 async function fetchOverlay(replica: Replica, view: number, step: MergeStep, fetch: Fetch) {

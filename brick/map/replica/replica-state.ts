@@ -222,6 +222,8 @@ export interface Backup {
   commitOpDue: number | null;
   lastNeedMs: number;
   readonly incoming: IncomingTransfer;
+  /** The cursor of `mergeOverlay`. */
+  mergedTo: GrainKey | null;
 }
 
 /** One brick's replica of one shard of the address map (docs/internals/replication.md). */

@@ -98,6 +98,18 @@ export function keysBetween(prefix: Buffer, after: GrainKey | null, last: GrainK
   };
 }
 
+/** A table, and a range of its keys in the store. */
+export interface TableRange extends Omit<TableName, "kind"> {
+  start: Buffer;
+  readonly end: Buffer;
+}
+
+/** The whole table to which a record's key, or a table's prefix, belongs. */
+export function tableOfKey(key: Buffer): TableRange {
+  const range = keysBetween(key.subarray(0, tablePrefixBytes), null, null);
+  return { shard: key.readUInt16BE(2), incarnation: key.readUInt32BE(4), ...range };
+}
+
 export function parseKey(key: Buffer): GrainKey {
   if (key.length !== recordKeyBytes) throw new MapTableError("a key in the map table is damaged");
   return {

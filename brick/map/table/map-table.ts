@@ -23,7 +23,6 @@ import {
 } from "./cached-records.ts";
 import { decodeGrain, encodeGrain, type Grain } from "./grain.ts";
 import {
-  aboveRecords,
   type GrainKey,
   keyIn,
   keyPrefix,
@@ -37,9 +36,9 @@ import {
   stateKey,
   type TableKind,
   tablePrefix,
-  tablePrefixBytes,
   uint32Max,
 } from "./map-table-keys.ts";
+import { type IsLive, TableSweep } from "./table-sweep.ts";
 
 export interface MapTableOptions {
   readonly cacheEntriesMax: number;
@@ -51,8 +50,6 @@ const optionsDefault: MapTableOptions = {
   cacheBytesMax: 32 * 1024 * 1024,
 };
 
-/** The most tables that one call of `sweep` checks. */
-const sweepTablesMax = 16;
 /** Up to this many grains are read key by key: opening an iterator costs as much as eight reads. */
 const singlesMax = 8;
 /** The most records that are read ahead in one call. */
@@ -101,7 +98,7 @@ export class MapTable {
   #cleanBytes = 0;
   #uncachedDirty = new Map<string, UncachedChange>();
   #uncachedCollecting = new Map<string, UncachedChange>();
-  #sweepFrom: Buffer | null = null;
+  readonly #sweep = new TableSweep();
   #checkpointCount = 0;
 
   constructor(options: Partial<MapTableOptions> = {}) {
@@ -392,6 +389,8 @@ export class MapTable {
   /** Call when the key-value store has written the last collected batch. */
   collected(): void {
     this.#checkpointCount += 1;
+    const written = new Set(this.#collecting.map(({ bucket }) => bucket.table));
+    for (const table of written) this.#sweep.noteWritten(table);
     for (const entry of this.#collecting) {
       entry.collecting = false;
       if (entry.dirty || entry.bucket.table.dropped) continue;
@@ -409,33 +408,17 @@ export class MapTable {
   }
 
   /**
-   * Removes up to `limit` records of tables that are not live, and returns the count. Each call
-   * checks the next few tables. The removals are persisted by a checkpoint like other changes, so a
-   * table survives if the log record that discarded it is lost.
+   * Removes up to `limit` records of tables that are not live, and returns the count. The removals
+   * are persisted by a checkpoint like other changes, so a table survives if the log record that
+   * discarded it is lost.
    */
-  sweep(isLive: (shard: number, incarnation: number) => boolean, limit: number): number {
+  sweep(isLive: IsLive, limit: number): number {
     for (const table of this.#tables.values()) {
       if (!isLive(table.shard, table.incarnation)) this.#drop(table);
     }
-    const kv = this.#store();
-    let from = this.#sweepFrom ?? Buffer.from([keyPrefix]);
-    let removed = 0;
-    for (let checked = 0; checked < sweepTablesMax && removed < limit; checked += 1) {
-      const first = kv.range(from, recordsEnd, 1)[0]?.[0];
-      if (first === undefined) {
-        this.#sweepFrom = null;
-        return removed;
-      }
-      const tableEnd = Buffer.concat([first.subarray(0, tablePrefixBytes), aboveRecords]);
-      from = tableEnd;
-      if (isLive(first.readUInt16BE(2), first.readUInt32BE(4))) continue;
-      const want = limit - removed;
-      const pairs = kv.range(first, tableEnd, want);
-      for (const [key] of pairs) if (this.#removeStored(key)) removed += 1;
-      if (pairs.length === want) from = keyAfter(pairs.at(-1)![0]);
-    }
-    this.#sweepFrom = from;
-    return removed;
+    const keys = this.#sweep.step(this.kv, isLive, limit);
+    for (const key of keys) this.#putUncached(key, null);
+    return keys.length;
   }
 
   get kv(): Kv {
@@ -446,14 +429,6 @@ export class MapTable {
   #store(): Pick<Kv, "get" | "range"> {
     assert(this.#kv !== null, "the map table has no key-value store yet");
     return this.#storedReads ?? this.#kv;
-  }
-
-  /** Queues the removal of a stored key for the next checkpoint. False if it is already queued. */
-  #removeStored(key: Buffer): boolean {
-    const name = key.toString("latin1");
-    if (this.#uncachedDirty.has(name) || this.#uncachedCollecting.has(name)) return false;
-    this.#uncachedDirty.set(name, { key, bytes: null });
-    return true;
   }
 
   /** Drops a table from memory. A running checkpoint may still write its changes to the store. */
