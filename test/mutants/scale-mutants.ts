@@ -110,6 +110,13 @@ export const scaleMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/map/replica/backup-replica.slow.test.ts", [
     {
+      name: "scale: a recovery stops after one step of an overlay's merge",
+      file: "brick/map/replica/recovery.ts",
+      text: "while (after !== null);",
+      instead: "while (false);",
+      scenario: "a replica that leads a recovery merges all of its own large overlay",
+    },
+    {
       name: "scale: each step of an overlay's merge starts from its first key",
       file: "brick/map/replica/backup-replica.ts",
       text: "overlayIncarnation, role.mergedTo)",

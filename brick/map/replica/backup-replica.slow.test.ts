@@ -38,3 +38,17 @@ test("a large overlay is merged in few passes, with what hosts write behind the 
   await verify(cluster, expected);
   assert.equal(passCount(), 2);
 });
+
+test("a replica that leads a recovery merges all of its own large overlay", async () => {
+  const { cluster, expected } = await begin(28);
+  replaceSecond(cluster);
+  cluster.world.network.filter = (_from, _to, message) => kindOf(message) !== "records";
+  await writeAll(cluster, expected, 0, 10, 2000);
+  const chain = [...cluster.shard.chain, cluster.shard];
+  await cluster.start(2);
+  cluster.view({ primary: 1, members: [1], candidates: [2], transfer: true, chain });
+  await writeAll(cluster, expected, 0, grainCount, 3000);
+  cluster.crash(1);
+  assert.equal(await cluster.recover([2, 3], false), 2);
+  await verify(cluster, expected);
+});
