@@ -7,7 +7,7 @@ import type { Store } from "../store/store.ts";
 import type { PutResult, StoreParticipant } from "../store/store-options.ts";
 import { type Entry, originOf } from "./messages/entry.ts";
 import { checkpointImage, replayRecord, restore, shardOfRecord } from "./replica/replay.ts";
-import { isLiveIncarnation, newReplica, truncate } from "./replica/replica.ts";
+import { isLiveTable, newReplica, truncate } from "./replica/replica.ts";
 import { emptyMetadata } from "./replica/replica-metadata.ts";
 import type { Replica, ReplicaEffects } from "./replica/replica-state.ts";
 import { MapTable } from "./table/map-table.ts";
@@ -271,9 +271,8 @@ export class MapLog implements StoreParticipant {
   #sweepLater(): void {
     this.#platform.clock.after(sweepEveryMs, () => {
       if (this.#closed) return;
-      const isLive = (shard: number, incarnation: number) =>
-        isLiveIncarnation(this.#replicas.get(shard)?.metadata ?? emptyMetadata(0), incarnation);
-      this.table.sweep(isLive, sweepStepRecords);
+      const metadataOf = (shard: number) => this.#replicas.get(shard)?.metadata ?? emptyMetadata(0);
+      this.table.sweep((table) => isLiveTable(metadataOf(table.shard), table), sweepStepRecords);
       this.#sweepLater();
     });
   }

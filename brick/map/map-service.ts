@@ -159,12 +159,12 @@ export class MapService {
     }
     this.#logMerges.noteViewBegun(shard, record.view);
     const replica = known ?? this.log.getOrMake(shard);
-    if (replica.metadata.promised > record.view || replica.isMergingLogs) {
-      // A view change is under way, and the state this replica reported for it must not change.
+    const isSameView = replica.view?.view === record.view;
+    if (replica.metadata.promised > record.view || (replica.isSavingMerge && !isSameView)) {
+      // What this replica has reported for a recovery, or is saving, must not change.
       leaveView(replica);
       return;
     }
-    const isSameView = replica.view?.view === record.view;
     const isVoid = !isSameView && replica.metadata.accepted < (record.restartedIn ?? 0);
     if (isVoid) startAfresh(replica);
     replica.view = record;
@@ -224,7 +224,7 @@ export class MapService {
     const { metadata } = replica;
     const known = this.#state?.shards[shard]?.view ?? 0;
     if (metadata.promised > view || metadata.accepted >= view || known >= view) return null;
-    if (replica.isMergingLogs) return null;
+    if (replica.isSavingMerge) return null;
     // From here on, the replica answers no request of an older view.
     leaveView(replica);
     abandonQueuedRecords(replica);
@@ -263,19 +263,16 @@ export class MapService {
   async #mergeLogs(shard: number, view: number, plan: MergePlan): Promise<boolean> {
     const fetch: Fetch = (from, request) => this.#calls.request(from, mapFetchMessage, request);
     const replica = this.log.getOrMake(shard);
-    const isMerged = await mergeLogs(
-      replica,
-      view,
-      plan,
-      fetch,
-      (entry) => this.log.storeChunk(entry),
-      () => this.log.checkpoint(),
+    const isMerged = await mergeLogs(replica, view, plan, fetch, (entry) =>
+      this.log.storeChunk(entry),
     );
     this.#platform.trace("shard.merged", { shard, view, isMerged });
-    // The shard's new view may have started during the log merge. If so, join it now.
-    const record = this.#state?.shards[shard];
-    if (replica.view === null && record !== undefined) this.#followView(shard, record);
     return isMerged;
+  }
+
+  #rejoin({ shard, view }: Replica): void {
+    const record = this.#state?.shards[shard];
+    if (view === null && record !== undefined && !this.#closed) this.#followView(shard, record);
   }
 
   // The callbacks through which replicas use this brick and its cluster state.
@@ -312,6 +309,7 @@ export class MapService {
       send: (to, parts) => this.#calls.tell(to, mapReplicaMessage, parts),
       soon: (action) => clock.soon(action),
       wakeAfter: (shard, delayMs) => this.#wakeAfter(shard, delayMs),
+      rejoin: (replica) => this.#rejoin(replica),
     };
   }
 

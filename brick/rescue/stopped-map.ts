@@ -265,6 +265,7 @@ const stoppedEffects: ReplicaEffects = {
   mayCheckpoint: () => true,
   soon: refuse,
   wakeAfter: refuse,
+  rejoin: refuse,
   stages: refuse,
   replaced: () => {},
   committed: () => {},

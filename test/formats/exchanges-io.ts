@@ -148,7 +148,7 @@ export async function mapFetchReplies(): Promise<Buffer[]> {
     fetched = decoded;
     return false;
   };
-  await mergeLogs(replica, 4, { steps, windows: "" } as never, fetch, store, async () => {});
+  await mergeLogs(replica, 4, { steps, windows: "" } as never, fetch, store);
   assert.deepEqual(fetched?.inline, entry.inline);
   return replies;
 }

@@ -30,6 +30,7 @@ import { nodePluginMutants } from "./node-plugin-mutants.ts";
 import { notifyMutants } from "./notify-mutants.ts";
 import { oldDataMutants } from "./old-data-mutants.ts";
 import { operatorMutants } from "./operator-mutants.ts";
+import { overlayMutants } from "./overlay-mutants.ts";
 import { pastRecordMutants } from "./past-record-mutants.ts";
 import { pinMutants } from "./pin-mutants.ts";
 import { portMutants } from "./port-mutants.ts";
@@ -127,6 +128,7 @@ export const mutants: readonly Mutant[] = [
   ...tenantMutants,
   ...notifyMutants,
   ...scaleMutants,
+  ...overlayMutants,
   ...walkMutants,
   ...cipherMutants,
   ...secretMutants,

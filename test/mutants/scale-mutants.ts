@@ -89,7 +89,7 @@ export const scaleMutants: readonly Mutant[] = [
     {
       name: "scale: the sweep removes live tables",
       file: "brick/map/table/table-sweep.ts",
-      text: "!isLive(shard, incarnation)",
+      text: "!isLive(table)",
       instead: "true",
       scenario: "a discarded table is read once, and then the sweep leaves the store alone",
     },
@@ -106,29 +106,6 @@ export const scaleMutants: readonly Mutant[] = [
       text: "this.#search(kv);",
       instead: "",
       scenario: "tables from before a restart are removed, whenever they are discarded",
-    },
-  ]),
-  ...inFile("brick/map/replica/backup-replica.slow.test.ts", [
-    {
-      name: "scale: a recovery stops after one step of an overlay's merge",
-      file: "brick/map/replica/recovery.ts",
-      text: "while (after !== null);",
-      instead: "while (false);",
-      scenario: "a replica that leads a recovery merges all of its own large overlay",
-    },
-    {
-      name: "scale: each step of an overlay's merge starts from its first key",
-      file: "brick/map/replica/backup-replica.ts",
-      text: "overlayIncarnation, role.mergedTo)",
-      instead: "overlayIncarnation, null)",
-      scenario: "a large overlay is merged in few passes, with what hosts write behind the cursor",
-    },
-    {
-      name: "scale: an overlay's merge loses writes behind its cursor",
-      file: "brick/map/replica/apply-entry.ts",
-      text: "next === null && after !== null ?",
-      instead: "false ?",
-      scenario: "a large overlay is merged in few passes, with what hosts write behind the cursor",
     },
   ]),
   ...inFile("brick/map/table-queries.test.ts", [

@@ -118,7 +118,7 @@ function putWhole(
   const old = table.getRecord(kind, shard, incarnation, key);
   if (old !== undefined && recordOp(old) >= op) return;
   if (kind === "overlay") {
-    table.put(kind, shard, incarnation, key, asWhole({ ...decodeGrain(record)!, op }));
+    putOverlay(replica, key, encodeGrain(asWhole({ ...decodeGrain(record)!, op })));
     return;
   }
   table.putRecord(kind, shard, incarnation, key, withOp(record, op));
@@ -152,9 +152,12 @@ function applyWrite(
   const old = table.getRecord(kind, shard, incarnation, grainKey);
   if (old !== undefined && recordOp(old) >= lastChange.op) return;
   const made = overwriteRecord(old, lastChange, extent);
+  if (kind === "overlay") {
+    putOverlay(replica, grainKey, made);
+    return;
+  }
   table.putRecord(kind, shard, incarnation, grainKey, made);
-  if (kind === "base") replica.changedGrains.note(grainKey, lastChange.op);
-  if (kind === "overlay") return;
+  replica.changedGrains.note(grainKey, lastChange.op);
   effects.replaced(replica, { key: grainKey, old, made, cause: "write" });
   const more = mappedInRecord(made) - mappedInRecord(old);
   noteMapped(replica, branch, more);
@@ -237,7 +240,7 @@ function updateGrain(
   const made = make(old);
   if (made === null || made === undefined) return;
   if (kind === "overlay") {
-    table.put(kind, shard, incarnation, key, made);
+    putOverlay(replica, key, encodeGrain(made));
     return;
   }
   const before = table.getRecord(kind, shard, incarnation, key);
@@ -248,6 +251,14 @@ function updateGrain(
 
 function incarnationOf({ metadata }: Replica, kind: TableKind): number {
   return kind === "base" ? metadata.incarnation : metadata.overlayIncarnation;
+}
+
+/** Puts a record into the overlay. A running merge gets it too, as it may have passed the key. */
+function putOverlay(replica: Replica, key: GrainKey, record: Buffer): void {
+  const { table, shard, metadata, role } = replica;
+  table.putRecord("overlay", shard, metadata.overlayIncarnation, key, record);
+  const isMerging = role.is === "backup" && role.mergedTo !== null;
+  if (isMerging) mergeRecord(replica, key, decodeGrain(record)!);
 }
 
 /**
@@ -282,9 +293,9 @@ function noteMapped({ mapped }: Replica, branch: number, moreSectors: number): v
 const mergeStepGrains = 512;
 
 /**
- * Moves the next batch of overlay records into the base table. Returns the cursor for the next
- * call, or null when the overlay is empty. Without a cursor, each call would pass all records that
- * earlier ones have removed.
+ * Merges the next batch of overlay records into the base table. Returns the cursor for the next
+ * call, or null after the last. The overlay stays whole: if the merge is interrupted, a recovery
+ * may lay it over another brick's base table.
  */
 export function mergeOverlay(
   replica: Replica,
@@ -295,10 +306,8 @@ export function mergeOverlay(
   const { entries, next } = table.scan("overlay", shard, incarnation, after, mergeStepGrains);
   for (const { branch, grain, generation, value } of entries) {
     mergeRecord(replica, { branch, grain, generation }, value);
-    table.put("overlay", shard, incarnation, { branch, grain, generation }, null);
   }
-  // Hosts may have written behind the cursor, so only a scan from the start can end the merge.
-  return next === null && after !== null ? mergeOverlay(replica, incarnation, null) : next;
+  return next;
 }
 
 /** Merges one overlay record into the base, unless the base record is at least as new. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { kindOf, replicaOf } from "../../../test/testing/map/map-cluster.ts";
+import { type TestContext, test } from "node:test";
+import { kindOf, type MapCluster, replicaOf } from "../../../test/testing/map/map-cluster.ts";
 import {
   begin,
   replaceSecond,
@@ -8,13 +8,15 @@ import {
   writeAll,
 } from "../../../test/testing/map/map-cluster-writes.ts";
 import { isComplete } from "./replica.ts";
+import type { Replica } from "./replica-state.ts";
 
 /** Enough for four steps of the merge. */
 const grainCount = 1600;
 /** A pause between the steps, in which a host can write. */
 const stepMs = 2000;
 
-test("a large overlay is merged in few passes, with what hosts write behind the cursor", async (t) => {
+/** Replaces brick 2 by brick 3, and runs until that has merged a first part of a large overlay. */
+async function beginMerge(t: TestContext) {
   const { cluster, expected } = await begin(27);
   const { world } = cluster;
   world.network.filter = (_from, _to, message) => kindOf(message) !== "records";
@@ -24,19 +26,67 @@ test("a large overlay is merged in few passes, with what hosts write behind the 
   const { wakeAfter } = replica.effects;
   t.mock.method(replica.effects, "wakeAfter", (shard: number) => wakeAfter(shard, stepMs));
   const scans = t.mock.method(replica.table, "scan").mock;
-  const passCount = () =>
-    scans.calls.filter(({ arguments: [kind, , , after] }) => kind === "overlay" && after === null)
-      .length;
-
+  const stepCount = () => scans.calls.filter(({ arguments: [kind] }) => kind === "overlay").length;
   world.network.filter = null;
-  await world.runUntil(() => passCount() > 0);
+  await world.runUntil(() => stepCount() > 0);
+  return { cluster, expected, replica, stepCount };
+}
+
+function checkpoint({ world }: MapCluster, { effects }: Replica): Promise<void> {
+  return world.complete(new Promise<void>((done) => effects.checkpoint(done)));
+}
+
+function baseRecords({ table, metadata }: Replica): Buffer[] {
+  const { entries } = table.scan("base", 0, metadata.incarnation, null, 2 * grainCount);
+  return entries.map(({ bytes }) => bytes);
+}
+
+test("a large overlay is merged in one pass, with what changes behind the cursor", async (t) => {
+  const { cluster, expected, replica, stepCount } = await beginMerge(t);
   await writeAll(cluster, expected, 0, 10, 5000);
-  assert.ok(!isComplete(replica), "the writes came during the merge");
+  await writeAll(cluster, expected, grainCount - 10, grainCount, 5000);
+  await cluster.unmapRun(20, 1);
+  expected.delete(20);
+  await cluster.fence(5, 2);
+  await writeAll(cluster, expected, 5, 15, 7000);
+  assert.ok(!isComplete(replica), "the changes came during the merge");
+  await cluster.world.runUntil(() => isComplete(replica) || stepCount() > 4);
+  assert.equal(stepCount(), 4);
+  assert.deepEqual(baseRecords(replica), baseRecords(replicaOf(cluster, 1)));
   await cluster.complete(3);
   cluster.crash(1);
   cluster.view({ primary: 3, members: [3], chain: [] });
   await verify(cluster, expected);
-  assert.equal(passCount(), 2);
+});
+
+/** Loses the primary, and recovers from brick 2's old base table and brick 3's overlay. */
+async function recoverFromOverlay(cluster: MapCluster, expected: Map<number, string>) {
+  cluster.crash(1);
+  for (const brick of [2, 3]) if (!cluster.nodes.has(brick)) await cluster.start(brick);
+  assert.equal(await cluster.recover([2, 3], false), 2);
+  await verify(cluster, expected);
+}
+
+test("a recovery gets all of a half-merged overlay", async (t) => {
+  const { cluster, expected } = await beginMerge(t);
+  await recoverFromOverlay(cluster, expected);
+});
+
+test("a checkpoint keeps all of a half-merged overlay", async (t) => {
+  const { cluster, expected, replica } = await beginMerge(t);
+  await checkpoint(cluster, replica);
+  cluster.crash(3);
+  await recoverFromOverlay(cluster, expected);
+});
+
+test("a new replica's overlay is removed once it is merged", async (t) => {
+  const { cluster, replica } = await beginMerge(t);
+  const { overlayIncarnation } = replica.metadata;
+  await checkpoint(cluster, replica);
+  await cluster.complete(3);
+  await cluster.world.runFor(5000);
+  await checkpoint(cluster, replica);
+  assert.deepEqual(replica.table.scan("overlay", 0, overlayIncarnation, null, 1).entries, []);
 });
 
 test("a replica that leads a recovery merges all of its own large overlay", async () => {
@@ -51,4 +101,64 @@ test("a replica that leads a recovery merges all of its own large overlay", asyn
   cluster.crash(1);
   assert.equal(await cluster.recover([2, 3], false), 2);
   await verify(cluster, expected);
+});
+
+/** Brick 3 has replaced brick 2 and merged its overlay. Its checkpoint waits for `release`. */
+async function holdCheckpoint(t: TestContext) {
+  const { cluster, expected } = await begin(29);
+  const { store } = cluster.nodes.get(3)!;
+  const held = t.mock.method(store, "checkpoint", () => {}).mock;
+  replaceSecond(cluster);
+  await cluster.world.runUntil(() => held.callCount() > 0);
+  await writeAll(cluster, expected, 0, 5, 2000);
+  const release = () => {
+    held.restore();
+    store.checkpoint();
+  };
+  return { cluster, expected, release };
+}
+
+function repeatView(cluster: MapCluster): void {
+  cluster.view({ ...cluster.shard, chain: [...cluster.shard.chain, cluster.shard] });
+}
+
+test("a new view and a power cut before a merge is saved leave no hole in the log", async (t) => {
+  const { cluster, expected } = await holdCheckpoint(t);
+  repeatView(cluster);
+  await cluster.world.runFor(1000);
+  assert.deepEqual(cluster.nodes.get(3)!.map.shardStatus(), [], "it is not complete yet");
+  cluster.crash(3);
+  await recoverFromOverlay(cluster, expected);
+});
+
+test("a recovery and a power cut before a merge is saved leave no hole in the log", async (t) => {
+  const { cluster, expected } = await holdCheckpoint(t);
+  await cluster.world.complete(cluster.nodes.get(3)!.map.report(0, cluster.shard.view + 1));
+  cluster.crash(3);
+  await recoverFromOverlay(cluster, expected);
+});
+
+test("a replica keeps its view while it saves a merge, and then joins the next", async (t) => {
+  const { cluster, expected, release } = await holdCheckpoint(t);
+  cluster.shard = { ...cluster.shard, shortSinceMs: 1 };
+  cluster.tell();
+  await writeAll(cluster, expected, 0, 5, 3000);
+  repeatView(cluster);
+  release();
+  await writeAll(cluster, expected, 0, 5, 4000);
+  await cluster.complete(3);
+});
+
+test("a replica without space for a checkpoint still joins views, and merges later", async (t) => {
+  const { cluster, expected } = await begin(30);
+  const { store } = cluster.nodes.get(3)!;
+  t.mock.getter(store, "postponesCheckpoints", () => true);
+  t.mock.method(store, "checkpoint", () => {});
+  replaceSecond(cluster);
+  await cluster.world.runFor(1000);
+  repeatView(cluster);
+  await writeAll(cluster, expected, 0, 5, 2000);
+  await cluster.world.runFor(1000);
+  t.mock.restoreAll();
+  await cluster.complete(3);
 });

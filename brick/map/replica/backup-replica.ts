@@ -9,6 +9,7 @@ import {
   journalMetadata,
   overlaysOf,
   recordTruncation,
+  saveMerge,
   send,
   truncate,
 } from "./replica.ts";
@@ -39,6 +40,7 @@ const needAfterMs = 20;
  * this brick has restarted.
  */
 const askAfterMs = 500;
+const mergeRetryMs = 100;
 
 export function becomeBackupReplica(replica: Replica): void {
   replica.role = {
@@ -268,8 +270,10 @@ export function wakeBackup(replica: Replica, role: Backup): void {
     effects.wakeAfter(shard, askAfterMs);
     return;
   }
-  if (!role.incoming.end || metadata.overlayFrom === 0 || !role.startDurable) {
-    if (role.incoming.end && metadata.overlayFrom !== 0) effects.wakeAfter(shard, 10);
+  if (!role.incoming.end || isComplete(replica)) return;
+  // Without space for a checkpoint, `saveMerge` would keep this replica out of all later views.
+  if (!role.startDurable || !effects.mayCheckpoint()) {
+    effects.wakeAfter(shard, mergeRetryMs);
     return;
   }
   role.mergedTo = mergeOverlay(replica, metadata.overlayIncarnation, role.mergedTo);
@@ -278,7 +282,7 @@ export function wakeBackup(replica: Replica, role: Backup): void {
     return;
   }
   completeAt(metadata, metadata.commitOp);
-  effects.checkpoint(() => {
+  saveMerge(replica, () => {
     if (replica.role === role) role.completeDurable = true;
   });
 }

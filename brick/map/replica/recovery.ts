@@ -15,7 +15,7 @@ import { decodeGrain, grainRecordBytesMax } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 import { applyEntry, mergeOverlay, mergeRecord } from "./apply-entry.ts";
 import type { MergePlan, MergeStep, ReplicaReport } from "./merge-plan.ts";
-import { completeAt, overlaysOf } from "./replica.ts";
+import { completeAt, overlaysOf, saveMerge } from "./replica.ts";
 import { decodeRecords, encodeRecords } from "./replica-messages.ts";
 import type { Replica } from "./replica-state.ts";
 import { imageOf, windowsFrom } from "./windows.ts";
@@ -164,7 +164,6 @@ export async function mergeLogs(
   plan: MergePlan,
   fetch: Fetch,
   store: (entry: Entry) => Promise<boolean>,
-  durable: () => Promise<void>,
 ): Promise<boolean> {
   const { metadata } = replica;
   if (metadata.promised !== view || replica.view !== null) return false;
@@ -226,9 +225,7 @@ export async function mergeLogs(
   // 4. Make it durable by a checkpoint: this brick's log does not have these entries.
   replica.undurable.clear();
   replica.acceptedDurable = plan.accepted;
-  replica.isMergingLogs = true;
-  await durable();
-  replica.isMergingLogs = false;
+  await new Promise<void>((durable) => saveMerge(replica, durable));
   return replica.metadata === metadata && metadata.promised === view;
 }
 

@@ -95,6 +95,8 @@ export interface ReplicaEffects {
   soon(action: () => void): void;
   /** Schedules one wake-up of the replica, no later than `delayMs` from now. */
   wakeAfter(shard: number, delayMs: number): void;
+  /** If the replica is in no view, lets it join the shard's current one. */
+  rejoin(replica: Replica): void;
   counters: MapCounters;
   readonly bitmapBudget: BitmapBudget;
   stages(): StageTimes;
@@ -222,7 +224,7 @@ export interface Backup {
   commitOpDue: number | null;
   lastNeedMs: number;
   readonly incoming: IncomingTransfer;
-  /** The cursor of `mergeOverlay`. */
+  /** The cursor of `mergeOverlay`, or null unless a merge is running. */
   mergedTo: GrainKey | null;
 }
 
@@ -243,8 +245,8 @@ export interface Replica {
   readonly acceptedInFlight: LinkedSet<number>;
   /** The last value of `metadata.promised` that was made durable since the brick started. */
   promisedDurable: number;
-  /** True until a recovery's merged log is durable. Meanwhile the replica joins no view. */
-  isMergingLogs: boolean;
+  /** True during `saveMerge`. */
+  isSavingMerge: boolean;
   /**
    * Dedup windows that were received from another brick or reset, and are not in a metadata record
    * yet. All other changes to the windows can be replayed from the entries.

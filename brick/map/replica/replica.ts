@@ -6,6 +6,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { type Entry, encodeEntryHead } from "../messages/entry.ts";
 import { holdersMax } from "../table/grain.ts";
 import type { MapTable } from "../table/map-table.ts";
+import type { TableName } from "../table/map-table-keys.ts";
 import { applyEntry, expectEntry } from "./apply-entry.ts";
 import { ChangeBitmap } from "./changed-grains.ts";
 import { isOwnChange } from "./pending-changes.ts";
@@ -39,7 +40,7 @@ export function newReplica(
     acceptedDurable: 0,
     acceptedInFlight: new LinkedSet(),
     promisedDurable: 0,
-    isMergingLogs: false,
+    isSavingMerge: false,
     newWindows: null,
     cuts: [],
     view: null,
@@ -208,9 +209,24 @@ export function completeAt(metadata: ReplicaMetadata, op: number): void {
   metadata.baseOp = op;
 }
 
-export function isLiveIncarnation(metadata: ReplicaMetadata, incarnation: number): boolean {
+/**
+ * Makes the end of a catch-up or recovery durable. The log lacks the merged records, so this takes
+ * a checkpoint. Until then the replica joins no new view and reports to no recovery: both would log
+ * that it is complete, and after a crash it would not be.
+ */
+export function saveMerge(replica: Replica, durable: () => void): void {
+  replica.isSavingMerge = true;
+  replica.effects.checkpoint(() => {
+    replica.isSavingMerge = false;
+    durable();
+    replica.effects.rejoin(replica);
+  });
+}
+
+/** Whether the replica uses this table. Its first overlay has the incarnation of its base. */
+export function isLiveTable(metadata: ReplicaMetadata, { kind, incarnation }: TableName): boolean {
+  if (kind === "base") return incarnation === metadata.incarnation;
   return (
-    incarnation === metadata.incarnation ||
     incarnation === metadata.overlayIncarnation ||
     metadata.overlays.some((overlay) => overlay.incarnation === incarnation)
   );

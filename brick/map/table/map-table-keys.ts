@@ -99,7 +99,7 @@ export function keysBetween(prefix: Buffer, after: GrainKey | null, last: GrainK
 }
 
 /** A table, and a range of its keys in the store. */
-export interface TableRange extends Omit<TableName, "kind"> {
+export interface TableRange extends TableName {
   start: Buffer;
   readonly end: Buffer;
 }
@@ -107,7 +107,8 @@ export interface TableRange extends Omit<TableName, "kind"> {
 /** The whole table to which a record's key, or a table's prefix, belongs. */
 export function tableOfKey(key: Buffer): TableRange {
   const range = keysBetween(key.subarray(0, tablePrefixBytes), null, null);
-  return { shard: key.readUInt16BE(2), incarnation: key.readUInt32BE(4), ...range };
+  const kind = key[1] === kindByte.base ? "base" : "overlay";
+  return { kind, shard: key.readUInt16BE(2), incarnation: key.readUInt32BE(4), ...range };
 }
 
 export function parseKey(key: Buffer): GrainKey {

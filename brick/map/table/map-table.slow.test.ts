@@ -8,6 +8,7 @@ import { Prng } from "../../platform/prng.ts";
 import { encodeGrain, type Grain } from "./grain.ts";
 import { MapTable } from "./map-table.ts";
 import { type GrainKey, MapTableError, type TableKind } from "./map-table-keys.ts";
+import type { IsLive } from "./table-sweep.ts";
 
 const kinds = ["base", "overlay"] as const;
 const big = 2 ** 37 - 2;
@@ -282,7 +283,7 @@ class Trial {
   }
 
   sweep(): void {
-    const isLive = (shard: number, incarnation: number) => shard !== 8 || incarnation !== 1;
+    const isLive: IsLive = ({ shard, incarnation }) => shard !== 8 || incarnation !== 1;
     this.ended.add("8 1");
     for (const kind of kinds) {
       for (const entry of this.model.table(kind, 8, 1)) {

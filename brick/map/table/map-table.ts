@@ -414,7 +414,7 @@ export class MapTable {
    */
   sweep(isLive: IsLive, limit: number): number {
     for (const table of this.#tables.values()) {
-      if (!isLive(table.shard, table.incarnation)) this.#drop(table);
+      if (!isLive(table)) this.#drop(table);
     }
     const keys = this.#sweep.step(this.kv, isLive, limit);
     for (const key of keys) this.#putUncached(key, null);

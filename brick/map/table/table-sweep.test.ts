@@ -39,7 +39,10 @@ class Tables {
   sweep(stepCount = 50): number {
     this.#readCount = 0;
     for (let step = 0; step < stepCount; step += 1) {
-      const removed = this.#table.sweep((_, number) => !this.discarded.has(number), stepRecords);
+      const removed = this.#table.sweep(
+        ({ incarnation }) => !this.discarded.has(incarnation),
+        stepRecords,
+      );
       assert.ok(removed <= stepRecords);
     }
     return this.#readCount;

@@ -14,7 +14,7 @@ import {
 const stepTablesMax = 16;
 
 /** Whether a replica still uses this table. A discarded one must never be used again. */
-export type IsLive = (shard: number, incarnation: number) => boolean;
+export type IsLive = (table: TableName) => boolean;
 
 /**
  * Finds the stored records of tables that replicas have discarded.
@@ -39,9 +39,7 @@ export class TableSweep {
     assert(limit >= 1);
     this.#search(kv);
     const keys: Buffer[] = [];
-    const discarded = [...this.#tables].filter(
-      ([, { shard, incarnation }]) => !isLive(shard, incarnation),
-    );
+    const discarded = [...this.#tables].filter(([, table]) => !isLive(table));
     for (const [name, table] of discarded.slice(0, stepTablesMax)) {
       for (const [key] of kv.range(table.start, table.end, limit - keys.length)) keys.push(key);
       if (keys.length === limit) {

@@ -294,7 +294,7 @@ export class ShardHistory {
 
   /** The volumes and snapshots that this replica can serve. None while it is catching up. */
   readersKnownTo(replica: Replica, readers: readonly (readonly Point[])[]): (readonly Point[])[] {
-    if (!isComplete(replica) || replica.isMergingLogs) return [];
+    if (!isComplete(replica) || (replica.isSavingMerge && replica.view === null)) return [];
     const isKnown = (point: Point) =>
       point.generation === liveGeneration || this.cutOf(point)! <= replica.metadata.commitOp;
     return readers.filter((points) => points.every(isKnown));
