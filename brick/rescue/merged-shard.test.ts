@@ -7,9 +7,12 @@ import type { ShardView } from "../cluster/cluster-state.ts";
 import { recordTagBytes, recordType } from "../map/replica/replica.ts";
 import {
   emptyMetadata,
+  encodeCheckpoint,
   encodeMetadata,
   type ReplicaMetadata,
 } from "../map/replica/replica-metadata.ts";
+import { MapTable } from "../map/table/map-table.ts";
+import { tableOfKey, tablePrefix } from "../map/table/map-table-keys.ts";
 import { Prng } from "../platform/prng.ts";
 import type { KeyRange } from "./key-range.ts";
 import { MergedShard } from "./merged-shard.ts";
@@ -86,5 +89,28 @@ test("a recycled log without an index proves no grain unwritten, even if it has 
   for (const lacksRecycled of [false, true]) {
     const map = Object.assign(await stoppedMap({ damaged: true }), { lacksRecycled });
     assert.equal(wholeGrains(MergedShard.merge(0, [map], [firstView])!, oldBranch), !lacksRecycled);
+  }
+});
+
+/** The map of a brick with an empty log, whose checkpoint has this replica. */
+async function checkpointedMap(brick: number, changes: Partial<ReplicaMetadata>, lost: KeyRange[]) {
+  const kv = await stoppedFiles(new SimDiskStore(new Prng(1))).emptyKv();
+  const table = new MapTable();
+  table.attach(kv);
+  const metadata = { ...emptyMetadata(1), promised: 1, accepted: 1, ...changes };
+  table.putState(0, encodeCheckpoint(0, metadata, { mapped: new Map(), cuts: [] }, []));
+  kv.write([...table.collect()], { sync: false });
+  return new StoppedMap(brick, { kv, lost, fault: null });
+}
+
+test("a grain is unknown if the overlay that completes it has lost its record", async () => {
+  const { start: first, end } = tableOfKey(tablePrefix("overlay", 0, 1));
+  for (const lost of [[], [{ first, end }]]) {
+    const maps = [
+      await checkpointedMap(1, { baseOp: 5, commitOp: 5, lastOp: 5 }, []),
+      await checkpointedMap(2, { overlayFrom: 6, commitOp: 9, lastOp: 9 }, lost),
+    ];
+    const shard = MergedShard.merge(0, maps, [firstView])!;
+    assert.equal(wholeGrains(shard, oldBranch), lost.length === 0);
   }
 });

@@ -15,7 +15,12 @@ import { reportOf } from "../map/replica/recovery.ts";
 import { overlaysOf } from "../map/replica/replica.ts";
 import type { Replica } from "../map/replica/replica-state.ts";
 import { type Extent, layOver } from "../map/table/grain.ts";
-import { type GrainKey, uint32Max } from "../map/table/map-table-keys.ts";
+import {
+  type GrainKey,
+  type TableKind,
+  type TableName,
+  uint32Max,
+} from "../map/table/map-table-keys.ts";
 import type { StoppedMap } from "./stopped-map.ts";
 
 const pageRecords = 1024;
@@ -42,6 +47,10 @@ interface Source {
   readonly replica: Replica;
 }
 
+interface StoppedTable extends TableName {
+  readonly map: StoppedMap;
+}
+
 /**
  * One shard of the address map, merged from the replicas on all available stopped bricks by the
  * rules of a recovery (docs/internals/replication.md). Entries that may not have committed are
@@ -56,6 +65,8 @@ export class MergedShard {
   readonly missingOps: number;
   readonly #source: Source;
   readonly #sources: readonly Source[];
+  /** The base table, and the overlays that were merged into it. */
+  readonly #tables: readonly StoppedTable[];
   /** True if the oldest or recycled ops are missing, so an unmapped sector may have held data. */
   readonly #lacksBase: boolean;
   /** The same shard merged without the damaged brick. It supplies grains that were lost there. */
@@ -82,23 +93,25 @@ export class MergedShard {
     if (merge === null) return null;
     const { plan, gaps } = merge;
     const leader = sources.get(plan.leader)!;
-    carryOut(plan, leader, sources);
+    const tables = carryOut(plan, leader, sources);
     const others = leader.map.isDamaged ? maps.filter((map) => map !== leader.map) : [];
     const spare = MergedShard.merge(shard, others, views);
     const status = { isComplete: sound.ok, isOutdated: !isUpToDate(views, reports) };
     const merged = reports.map(({ brick }) => sources.get(brick)!);
-    return new MergedShard(leader, merged, gaps, status, spare);
+    return new MergedShard(leader, merged, tables, gaps, status, spare);
   }
 
   private constructor(
     source: Source,
     sources: readonly Source[],
+    tables: readonly StoppedTable[],
     gaps: readonly OpRange[],
     status: Pick<MergedShard, "isComplete" | "isOutdated">,
     spare: MergedShard | null,
   ) {
     this.#source = source;
     this.#sources = sources;
+    this.#tables = tables;
     this.isComplete = status.isComplete;
     this.isOutdated = status.isOutdated;
     this.missingOps = gaps.reduce((sum, { firstOp, lastOp }) => sum + lastOp + 1 - firstOp, 0);
@@ -114,13 +127,14 @@ export class MergedShard {
   lookup(points: readonly Point[], firstGrain: number, count: number): StoppedGrain[] {
     const { replica } = this.#source;
     const known = readThrough(replica, points, firstGrain, count);
-    const mayLack = this.#hasLost(points, firstGrain, count);
+    const mayLack = this.#lostIn(points, firstGrain, count).length > 0;
     const isWhole = !this.#lacksBase && points.every(({ branch }) => this.#knows(branch));
     const grains: StoppedGrain[] = [];
     for (let grain = firstGrain; grain < firstGrain + count; grain += 1) {
       const extents = known.get(grain) ?? [];
-      if (mayLack && this.#hasLost(points, grain, 1))
-        grains.push(this.#fill(points, grain, extents));
+      const lostIn = mayLack ? this.#lostIn(points, grain, 1) : [];
+      if (lostIn.includes("overlay")) grains.push(this.#fromSpare(points, grain));
+      else if (lostIn.length > 0) grains.push(this.#fill(points, grain, extents));
       else if (extents.length > 0 || !isWhole) grains.push({ grain, extents, isWhole });
     }
     return grains;
@@ -136,10 +150,14 @@ export class MergedShard {
     return this.#sources.some(({ replica }) => replica.metadata.windows.get(branch) !== undefined);
   }
 
-  #hasLost(points: readonly Point[], firstGrain: number, count: number): boolean {
-    const { map, replica } = this.#source;
+  /** The kinds of the merged tables that may have lost records of these grains. */
+  #lostIn(points: readonly Point[], firstGrain: number, count: number): TableKind[] {
     const branches = points.flatMap(({ branch }) => [branch, pastBranch(branch)]);
-    return branches.some((branch) => map.hasLost(replica, branch, firstGrain, count));
+    return this.#tables
+      .filter((table) =>
+        branches.some((branch) => table.map.hasLost(table, branch, firstGrain, count)),
+      )
+      .map(({ kind }) => kind);
   }
 
   /**
@@ -158,6 +176,12 @@ export class MergedShard {
       // A spare that lacks changes cannot tell that a sector was never written.
       isWhole: this.#spare.isComplete && (spare?.isWhole ?? true),
     };
+  }
+
+  /** A lost overlay record may have overwritten any sector, so only a complete spare can help. */
+  #fromSpare(points: readonly Point[], grain: number): StoppedGrain {
+    if (this.#spare?.isComplete) return this.#fill(points, grain, []);
+    return { grain, extents: [], isWhole: false };
   }
 
   /** Yields the live map records with branch numbers from `firstBranch` on. Grains may repeat. */
@@ -203,17 +227,20 @@ function isUpToDate(views: readonly ShardView[], reports: readonly ReplicaReport
   return views.every((view) => reports.some(({ brick }) => replicasOf(view).includes(brick)));
 }
 
-/** Applies the merge plan's steps, in order, to the base table of its leading replica. */
+/** Applies the plan's steps, in order, to its leader's base table. Returns the tables used. */
 function carryOut(
   { steps }: MergePlan,
   { replica, map }: Source,
   sources: ReadonlyMap<number, Source>,
-): void {
+): StoppedTable[] {
+  const { shard, metadata } = replica;
+  const tables: StoppedTable[] = [{ map, kind: "base", shard, incarnation: metadata.incarnation }];
   for (const { kind, from, firstOp, lastOp } of steps) {
-    const source = sources.get(from)!.replica;
+    const { replica: source, map: sourceMap } = sources.get(from)!;
     if (kind === "overlay") {
       const overlay = overlaysOf(source.metadata).find((candidate) => candidate.fromOp === firstOp);
       mergeOverlay(source, overlay!.incarnation, replica, map);
+      tables.push({ map: sourceMap, kind, shard, incarnation: overlay!.incarnation });
       continue;
     }
     for (let op = firstOp; op <= lastOp; op += 1) {
@@ -221,6 +248,7 @@ function carryOut(
       map.spill();
     }
   }
+  return tables;
 }
 
 function mergeOverlay(

@@ -3,6 +3,7 @@ import { replayRecord, restore, shardOfRecord } from "../map/replica/replay.ts";
 import {
   commitTo,
   newReplica,
+  overlaysOf,
   recordTagBytes,
   recordType,
   truncate,
@@ -18,6 +19,7 @@ import {
   type GrainKey,
   recordKey,
   recordsEnd,
+  type TableName,
   tableOfKey,
   tablePrefix,
   uint32Max,
@@ -43,8 +45,8 @@ export class StoppedMap {
   readonly #brick: BrickNumber;
   readonly #kv: Kv;
   readonly #lost: OpenedIndex["lost"];
-  /** The shards that the index knew before the log was replayed. */
-  readonly #indexed: ReadonlySet<number>;
+  /** The shards that the index knew before the replay, each with its last overlay, or else 0. */
+  readonly #indexed = new Map<number, number>();
   readonly #byShard = new Map<number, Replica[]>();
   #incarnationNext = ownIncarnations;
   #canSpill = true;
@@ -60,7 +62,9 @@ export class StoppedMap {
       if (!restore(replica, state)) replica.broken = true;
     }
     if (fault === "index_damaged") this.#restoreStates();
-    this.#indexed = new Set(this.shards);
+    for (const shard of this.shards) {
+      this.#indexed.set(shard, overlaysOf(this.#firstOf(shard).metadata).at(-1)?.incarnation ?? 0);
+    }
   }
 
   /** Whether all that is known of the shard is what recycling has left of the log. */
@@ -83,15 +87,12 @@ export class StoppedMap {
     return this.#byShard.get(shard) ?? [];
   }
 
-  /** Whether index damage may have lost this replica's map records of these grains. */
-  hasLost(
-    { shard, metadata }: Replica,
-    branch: number,
-    firstGrain: number,
-    count: number,
-  ): boolean {
+  /** Whether index damage may have lost this table's records of these grains. */
+  hasLost(table: TableName, branch: number, firstGrain: number, count: number): boolean {
     if (this.#lost.length === 0) return false;
-    const table = { kind: "base", shard, incarnation: metadata.incarnation } as const;
+    // A later overlay was rebuilt from the log alone.
+    const indexedTo = this.#indexed.get(table.shard) ?? 0;
+    if (table.kind === "overlay" && table.incarnation > indexedTo) return false;
     const lastGrain = firstGrain + count - 1;
     const first = recordKey(table, { branch, grain: firstGrain, generation: 0 });
     const last = recordKey(table, { branch, grain: lastGrain, generation: uint32Max });
@@ -154,8 +155,9 @@ export class StoppedMap {
     let from = tablePrefix("base", 0, 0);
     for (;;) {
       const first = this.#kv.range(from, recordsEnd, 1)[0]?.[0];
-      if (first === undefined || first[1] !== from[1]) return;
-      const { shard, incarnation, end } = tableOfKey(first);
+      if (first === undefined) return;
+      const { kind, shard, incarnation, end } = tableOfKey(first);
+      if (kind !== "base") return;
       from = end;
       if (known.has(shard)) continue;
       const replica = this.#firstOf(shard);
