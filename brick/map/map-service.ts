@@ -161,7 +161,7 @@ export class MapService {
     const replica = known ?? this.log.getOrMake(shard);
     const isSameView = replica.view?.view === record.view;
     if (replica.metadata.promised > record.view || (replica.isSavingMerge && !isSameView)) {
-      // What this replica has reported for a recovery, or is saving, must not change.
+      // A report for a recovery must stay true, and a merge must be saved before it is logged.
       leaveView(replica);
       return;
     }

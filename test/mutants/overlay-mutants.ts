@@ -1,6 +1,6 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Bugs in the merge of an overlay table, which ends a catch-up. */
+/** Bugs in the merge of an overlay table, in a catch-up, a recovery or a rescue. */
 export const overlayMutants: readonly Mutant[] = [
   ...inFile("brick/map/replica/backup-replica.slow.test.ts", [
     {
@@ -73,6 +73,24 @@ export const overlayMutants: readonly Mutant[] = [
       text: " || !effects.mayCheckpoint()",
       instead: "",
       scenario: "a replica without space for a checkpoint still joins views, and merges later",
+    },
+  ]),
+  ...inFile("brick/map/replica/merge-plan.test.ts", [
+    {
+      name: "overlay merge: it is planned for a brick without space",
+      file: "brick/map/replica/merge-plan.ts",
+      text: 'kind === "entries" && from',
+      instead: "from",
+      scenario: "a brick without space does not lead if it would have to merge its own overlay",
+    },
+  ]),
+  ...inFile("brick/rescue/merged-shard.test.ts", [
+    {
+      name: "overlay merge: a rescue overlooks lost records",
+      file: "brick/rescue/stopped-map.ts",
+      text: " && table.incarnation > indexedTo",
+      instead: "",
+      scenario: "a grain is unknown if the overlay that completes it has lost its record",
     },
   ]),
 ];

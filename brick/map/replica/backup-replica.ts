@@ -40,6 +40,7 @@ const needAfterMs = 20;
  * this brick has restarted.
  */
 const askAfterMs = 500;
+/** How often a merge that cannot go on yet is tried again. */
 const mergeRetryMs = 100;
 
 export function becomeBackupReplica(replica: Replica): void {

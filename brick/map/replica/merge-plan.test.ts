@@ -139,3 +139,10 @@ test("recovery ignores a brick that was declared lost if its log has diverged", 
   const behind = report(3, { accepted: 11, commitOp: 500, starts: givenUp.starts });
   assert.deepEqual(inOneHistory([givenUp, present, behind]), [present, behind]);
 });
+
+test("a brick without space does not lead if it would have to merge its own overlay", () => {
+  const overlays = [{ incarnation: 1, fromOp: 6, toOp: 9 }];
+  const full = report(1, { ...inView2, baseOp: 5, commitOp: 9, overlays, noSpace: true });
+  const decision = planMerge([whole], [full, report(2)], false);
+  assert.equal(decision.ok && decision.plan.leader, 2);
+});

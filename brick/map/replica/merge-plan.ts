@@ -81,12 +81,17 @@ export function planMerge(
       continue;
     }
     const plan = planFrom(base, steps, history);
-    const isOwn = steps.every(({ from }) => from === base.brick);
+    const isOwn = hasOnlyOwnEntries(plan);
     if (base.noSpace !== true || isOwn) return { ok: true, plan };
     withoutSpace ??= plan;
   }
   // A plan whose leader is out of space is the last resort: it is retried until there is space.
   return withoutSpace === null ? { ok: false, reason } : { ok: true, plan: withoutSpace };
+}
+
+/** Whether the leader needs only entries of its own log. Any other step takes a checkpoint. */
+export function hasOnlyOwnEntries({ steps, leader }: MergePlan): boolean {
+  return steps.every(({ kind, from }) => kind === "entries" && from === leader);
 }
 
 /** An inclusive range of op numbers (positions in a shard's log). */

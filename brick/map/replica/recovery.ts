@@ -14,7 +14,12 @@ import {
 import { decodeGrain, grainRecordBytesMax } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 import { applyEntry, mergeOverlay, mergeRecord } from "./apply-entry.ts";
-import type { MergePlan, MergeStep, ReplicaReport } from "./merge-plan.ts";
+import {
+  hasOnlyOwnEntries,
+  type MergePlan,
+  type MergeStep,
+  type ReplicaReport,
+} from "./merge-plan.ts";
 import { completeAt, overlaysOf, saveMerge } from "./replica.ts";
 import { decodeRecords, encodeRecords } from "./replica-messages.ts";
 import type { Replica } from "./replica-state.ts";
@@ -230,8 +235,8 @@ export async function mergeLogs(
 }
 
 /** Whether this replica already holds everything in the plan, so that the merge is a no-op. */
-function isHeldAlready({ metadata, self }: Replica, plan: MergePlan): boolean {
-  const isOwn = plan.steps.every(({ kind, from }) => kind === "entries" && from === self);
+function isHeldAlready({ metadata }: Replica, plan: MergePlan): boolean {
+  const isOwn = hasOnlyOwnEntries(plan);
   const isWhole = metadata.overlayFrom === 0 && !metadata.damaged;
   const reached = [plan.endOp, plan.windowsOp, plan.accepted];
   const held = [metadata.lastOp, metadata.commitOp, metadata.accepted];

@@ -245,7 +245,7 @@ export interface Replica {
   readonly acceptedInFlight: LinkedSet<number>;
   /** The last value of `metadata.promised` that was made durable since the brick started. */
   promisedDurable: number;
-  /** True during `saveMerge`. */
+  /** True from the end of a merge until its checkpoint is durable; see `saveMerge`. */
   isSavingMerge: boolean;
   /**
    * Dedup windows that were received from another brick or reset, and are not in a metadata record
