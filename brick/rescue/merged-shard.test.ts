@@ -16,6 +16,8 @@ import { tableOfKey, tablePrefix } from "../map/table/map-table-keys.ts";
 import { Prng } from "../platform/prng.ts";
 import type { KeyRange } from "./key-range.ts";
 import { MergedShard } from "./merged-shard.ts";
+import { openIndex } from "./opened-index.ts";
+import type { SalvagedKv } from "./stopped-disk.ts";
 import { StoppedMap } from "./stopped-map.ts";
 
 const oldBranch = 1;
@@ -92,25 +94,32 @@ test("a recycled log without an index proves no grain unwritten, even if it has 
   }
 });
 
-/** The map of a brick with an empty log, whose checkpoint has this replica. */
-async function checkpointedMap(brick: number, changes: Partial<ReplicaMetadata>, lost: KeyRange[]) {
-  const kv = await stoppedFiles(new SimDiskStore(new Prng(1))).emptyKv();
+/** The map of a brick with an empty log. Its index has this replica, and is damaged at `gaps`. */
+async function indexedMap(
+  brick: number,
+  changes: Partial<ReplicaMetadata>,
+  gaps: SalvagedKv["gaps"],
+) {
+  const files = stoppedFiles(new SimDiskStore(new Prng(1)));
+  const kv = await files.emptyKv();
   const table = new MapTable();
   table.attach(kv);
   const metadata = { ...emptyMetadata(1), promised: 1, accepted: 1, ...changes };
   table.putState(0, encodeCheckpoint(0, metadata, { mapped: new Map(), cuts: [] }, []));
   kv.write([...table.collect()], { sync: false });
-  return new StoppedMap(brick, { kv, lost, fault: null });
+  const index =
+    gaps.length === 0 ? { copyKv: async () => kv } : { salvageKv: async () => ({ kv, gaps }) };
+  return new StoppedMap(brick, await openIndex({ ...files, ...index }));
 }
 
 test("a grain is unknown if the overlay that completes it has lost its record", async () => {
   const { start: first, end } = tableOfKey(tablePrefix("overlay", 0, 1));
-  for (const lost of [[], [{ first, end }]]) {
+  for (const gaps of [[], [{ first, end }], [{ first, end: null }]]) {
     const maps = [
-      await checkpointedMap(1, { baseOp: 5, commitOp: 5, lastOp: 5 }, []),
-      await checkpointedMap(2, { overlayFrom: 6, commitOp: 9, lastOp: 9 }, lost),
+      await indexedMap(1, { baseOp: 5, commitOp: 5, lastOp: 5 }, []),
+      await indexedMap(2, { overlayFrom: 6, commitOp: 9, lastOp: 9 }, gaps),
     ];
     const shard = MergedShard.merge(0, maps, [firstView])!;
-    assert.equal(wholeGrains(shard, oldBranch), lost.length === 0);
+    assert.equal(wholeGrains(shard, oldBranch), gaps.length === 0);
   }
 });

@@ -133,7 +133,8 @@ export class MergedShard {
     for (let grain = firstGrain; grain < firstGrain + count; grain += 1) {
       const extents = known.get(grain) ?? [];
       const lostIn = mayLack ? this.#lostIn(points, grain, 1) : [];
-      if (lostIn.includes("overlay")) grains.push(this.#fromSpare(points, grain));
+      // A lost record of an overlay may have overwritten any sector of the grain.
+      if (lostIn.includes("overlay")) grains.push({ grain, extents: [], isWhole: false });
       else if (lostIn.length > 0) grains.push(this.#fill(points, grain, extents));
       else if (extents.length > 0 || !isWhole) grains.push({ grain, extents, isWhole });
     }
@@ -176,12 +177,6 @@ export class MergedShard {
       // A spare that lacks changes cannot tell that a sector was never written.
       isWhole: this.#spare.isComplete && (spare?.isWhole ?? true),
     };
-  }
-
-  /** A lost overlay record may have overwritten any sector, so only a complete spare can help. */
-  #fromSpare(points: readonly Point[], grain: number): StoppedGrain {
-    if (this.#spare?.isComplete) return this.#fill(points, grain, []);
-    return { grain, extents: [], isWhole: false };
   }
 
   /** Yields the live map records with branch numbers from `firstBranch` on. Grains may repeat. */

@@ -1,11 +1,12 @@
+import { overlaysOf } from "../map/replica/replica.ts";
 import { decodeCheckpoint } from "../map/replica/replica-metadata.ts";
 import { mappedInRecord } from "../map/table/grain-splice.ts";
 import {
-  aboveRecords,
   keyPrefix,
   kindByte,
   parseKey,
   stateByte,
+  tableOfKey,
   tablePrefix,
   tablePrefixBytes,
 } from "../map/table/map-table-keys.ts";
@@ -69,11 +70,12 @@ function lostIn({ kv, gaps }: SalvagedKv): KeyRange[] {
 
 /**
  * Compares the map tables with the checkpoint. `short` ones hold fewer mapped sectors than it says,
- * as when RocksDB has lost the list of its newest files and silently opens without them. It does
- * not mention the `uncounted` ones.
+ * as when RocksDB has lost the list of its newest files and silently opens without them. It has
+ * no count for the `uncounted` ones, which include all overlays.
  */
 function countTables(kv: Kv): { short: KeyRange[]; uncounted: KeyRange[] } {
   const counted = new Set<string>();
+  const uncounted = new Set<string>();
   /** For each table and branch: the mapped sectors found, minus the checkpoint's count. */
   const differences = new Map<string, number>();
   const count = (table: Buffer, branch: number, sectors: number) => {
@@ -88,9 +90,11 @@ function countTables(kv: Kv): { short: KeyRange[]; uncounted: KeyRange[] } {
     const table = tablePrefix("base", state.shard, state.metadata.incarnation);
     counted.add(table.toString("latin1"));
     for (const [branch, sectors] of state.mapped) count(table, branch, -sectors);
+    for (const { incarnation } of overlaysOf(state.metadata)) {
+      uncounted.add(tablePrefix("overlay", state.shard, incarnation).toString("latin1"));
+    }
   }
   const short = new Set<string>();
-  const uncounted = new Set<string>();
   for (const [name, difference] of differences) {
     const table = name.slice(0, tablePrefixBytes);
     if (!counted.has(table)) uncounted.add(table);
@@ -100,8 +104,8 @@ function countTables(kv: Kv): { short: KeyRange[]; uncounted: KeyRange[] } {
 }
 
 function keysOfTable(prefix: string): KeyRange {
-  const first = Buffer.from(prefix, "latin1");
-  return { first, end: Buffer.concat([first, aboveRecords]) };
+  const { start, end } = tableOfKey(Buffer.from(prefix, "latin1"));
+  return { first: start, end };
 }
 
 function* pairsIn(kv: Kv, { first, end }: KeyRange): IterableIterator<[Buffer, Buffer]> {

@@ -92,5 +92,12 @@ export const overlayMutants: readonly Mutant[] = [
       instead: "",
       scenario: "a grain is unknown if the overlay that completes it has lost its record",
     },
+    {
+      name: "overlay merge: a rescue trusts an overlay in a truncated index",
+      file: "brick/rescue/opened-index.ts",
+      text: "of overlaysOf(state.metadata)",
+      instead: "of []",
+      scenario: "a grain is unknown if the overlay that completes it has lost its record",
+    },
   ]),
 ];

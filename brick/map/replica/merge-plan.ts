@@ -19,7 +19,7 @@ export interface ReplicaReport {
   readonly lostToOp?: number;
   readonly windows: WindowsImage;
   readonly starts: readonly ViewStart[];
-  /** The brick has no space for other bricks' entries, but can lead with what it already holds. */
+  /** The brick has no space for a checkpoint, so it can lead only if it has nothing to merge. */
   readonly noSpace?: boolean;
 }
 

@@ -52,7 +52,7 @@ export function isScannable(firstGrain: number, grainCount: number): boolean {
 }
 
 /** Appended to a table's prefix, this sorts after all of the table's records. */
-export const aboveRecords = Buffer.alloc(recordKeyBytes - tablePrefixBytes + 1, 0xff);
+const aboveRecords = Buffer.alloc(recordKeyBytes - tablePrefixBytes + 1, 0xff);
 export const recordsEnd = Buffer.from([keyPrefix, stateByte]);
 
 export function tablePrefix(kind: TableKind, shard: number, incarnation: number): Buffer {
