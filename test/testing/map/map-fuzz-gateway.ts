@@ -276,7 +276,7 @@ export class FuzzGateway {
     const chunk = { chunkSector: 0, chunkSectors: sectorCount, isHandoff: false };
     const where = { grain, grainCount: 0 as const, firstSector, sectorCount, ...chunk };
     if (isUnmap) return { ...where, key: null, owner: noOwner, holders: [] };
-    return { ...where, key: chunkKey(this.#bytes(1)), owner: noOwner, holders: [1, 2] };
+    return { ...where, key: chunkKey(this.#bytes(sectorCount)), owner: noOwner, holders: [1, 2] };
   }
 
   /** Generates a write's data: usually unique, sometimes a duplicate of other writes. */
