@@ -32,8 +32,8 @@ async function beginMerge(t: TestContext) {
   return { cluster, expected, replica, stepCount };
 }
 
-function checkpoint({ world }: MapCluster, { effects }: Replica): Promise<void> {
-  return world.complete(new Promise<void>((done) => effects.checkpoint(done)));
+function checkpoint({ world, nodes }: MapCluster, { self }: Replica): Promise<void> {
+  return world.complete(nodes.get(self)!.map.log.checkpoint());
 }
 
 function baseRecords({ table, metadata }: Replica): Buffer[] {
