@@ -1,7 +1,7 @@
 import { handoffBranch, isPastBranch, pastBranch } from "../cluster/branch-numbers.ts";
 import { liveGeneration } from "../cluster/branches.ts";
 import { type Point, replicasOf, type ShardView } from "../cluster/cluster-state.ts";
-import { applyEntry, mergeRecord } from "../map/replica/apply-entry.ts";
+import { applyEntry, mergeOverlay } from "../map/replica/apply-entry.ts";
 import {
   inOneHistory,
   type MergePlan,
@@ -234,7 +234,11 @@ function carryOut(
     const { replica: source, map: sourceMap } = sources.get(from)!;
     if (kind === "overlay") {
       const overlay = overlaysOf(source.metadata).find((candidate) => candidate.fromOp === firstOp);
-      mergeOverlay(source, overlay!.incarnation, replica, map);
+      let after: GrainKey | null = null;
+      do {
+        after = mergeOverlay(replica, overlay!.incarnation, after, source);
+        map.spill();
+      } while (after !== null);
       tables.push({ map: sourceMap, kind, shard, incarnation: overlay!.incarnation });
       continue;
     }
@@ -244,21 +248,4 @@ function carryOut(
     }
   }
   return tables;
-}
-
-function mergeOverlay(
-  { table, shard }: Replica,
-  incarnation: number,
-  into: Replica,
-  map: StoppedMap,
-): void {
-  let after: GrainKey | null = null;
-  do {
-    const page = table.scan("overlay", shard, incarnation, after, pageRecords);
-    for (const { branch, grain, generation, value } of page.entries) {
-      mergeRecord(into, { branch, grain, generation }, value);
-    }
-    map.spill();
-    after = page.next;
-  } while (after !== null);
 }

@@ -295,14 +295,15 @@ const mergeStepGrains = 512;
 /**
  * Merges the next batch of overlay records into the base table. Returns the cursor for the next
  * call, or null after the last. The overlay stays whole: if the merge is interrupted, a recovery
- * may lay it over another brick's base table.
+ * may lay it over another brick's base table. `source` is the replica that has the overlay.
  */
 export function mergeOverlay(
   replica: Replica,
   incarnation: number,
   after: GrainKey | null,
+  source = replica,
 ): GrainKey | null {
-  const { table, shard } = replica;
+  const { table, shard } = source;
   const { entries, next } = table.scan("overlay", shard, incarnation, after, mergeStepGrains);
   for (const { branch, grain, generation, value } of entries) {
     mergeRecord(replica, { branch, grain, generation }, value);
