@@ -32,9 +32,16 @@ export function drawRun(record: RunRecord): string {
     "primary's folders": spaceLine("primary", "folderBytes"),
     "database, two copies": spaceLine("primary", "dataBytes"),
   };
+  const heap = {
+    "primary's objects": line("primary", ({ heapBytes }) => heapBytes / MiB),
+    "secondary's objects": line("secondary", ({ heapBytes }) => heapBytes / MiB),
+    "primary's buffers": line("primary", ({ bufferBytes }) => bufferBytes / MiB),
+    "secondary's buffers": line("secondary", ({ bufferBytes }) => bufferBytes / MiB),
+  };
   const charts = [
     ...transactionCharts(record),
     { title: "Memory", unit: "MiB", series: processLines(({ memoryBytes }) => memoryBytes / MiB) },
+    { title: "Heap of brick 1", unit: "MiB", series: heap },
     {
       title: "Open files",
       unit: "with sockets",

@@ -35,6 +35,8 @@ export interface EndurancePlan {
 const [bricks, copies] = [3, 2];
 /** The database's share of the bricks at first. Its log and the snapshots bring that to 75 %. */
 const databaseShare = 0.66;
+/** A share of the free space. The database's first writes take the logs the rest of the way. */
+const preconditionShare = 0.97;
 const sampleEveryMs = 10_000;
 /** Each quarter of a run has whole rounds of faults: one for each this many minutes of the run. */
 const minutesPerRound = 90;
@@ -124,6 +126,8 @@ export class Endurance {
   async #setUp(): Promise<void> {
     const { primary } = this.#clusters;
     await this.#sites.start();
+    this.#say("preconditioning the bricks");
+    await Promise.all(siteNames.map((site) => this.#precondition(this.#clusters[site])));
     await this.#sites.pair();
     chmodSync(this.#hostFolder, 0o711);
     this.#say("filling the database");
@@ -143,6 +147,22 @@ export class Endurance {
     await this.#endisk(primary, `backup schedule db --every ${every} --keep hourly=2`);
     await this.#endisk(primary, "snapshot schedule --volume db --keep hourly=1");
     await this.#endisk(primary, "mirror create db --volume db --to oslo --mode remote-sync --wait");
+  }
+
+  /**
+   * Fills a site once. A new brick's log grows to the capacity over up to an hour, which cannot be
+   * told from a leak. The restart frees the memory of the fill, in which a leak could hide.
+   */
+  async #precondition(cluster: RealCluster): Promise<void> {
+    const { space } = await cluster.status();
+    const mib = Math.floor((preconditionShare * space.freeBytes) / copies / MiB);
+    const fill = `head -c ${mib}M /dev/urandom | "$0" volume import filler - --force --data "$1"`;
+    const args = ["-c", fill, endiskPath, cluster.data];
+    await outputOf(runProgram, "sh", args, { timeoutMs: copyMsMax });
+    await this.#endisk(cluster, "volume delete filler --now");
+    await cluster.stop();
+    this.#stop.signal.throwIfAborted();
+    await cluster.start();
   }
 
   async #endure(): Promise<void> {

@@ -25,6 +25,12 @@ export interface SiteSample {
   readonly oldest: ProcessUse;
   /** All bricks, with their backup processes. */
   readonly all: ProcessUse;
+  /** The parts of `all`, which show where a growth comes from. */
+  readonly bricks: readonly ProcessUse[];
+  readonly backups: ProcessUse;
+  /** The oldest brick's objects and buffers, with garbage. Its memory also has free pages. */
+  readonly heapBytes: number;
+  readonly bufferBytes: number;
   readonly capacityBytes: number;
   /** As `endisk status` reports it. */
   readonly usedBytes: number;

@@ -15,6 +15,10 @@ export async function sampleSite(cluster: RealCluster, bricks: readonly number[]
   return {
     oldest: useOf([cluster.pid(1)]),
     all: useOf([...pids, ...pids.flatMap(childrenOf)]),
+    bricks: pids.map((pid) => useOf([pid])),
+    backups: useOf(pids.flatMap(childrenOf)),
+    heapBytes: await cluster.metric(1, "nodejs_heap_size_used_bytes"),
+    bufferBytes: await cluster.metric(1, "nodejs_external_memory_bytes"),
     capacityBytes: space.capacityBytes,
     usedBytes: space.usedBytes,
     folderBytes: Number(/^\d+(?=\t)/m.exec(output)![0]),

@@ -19,6 +19,7 @@ function runWith(change: (minute: number) => Partial<SiteSample>): RunRecord {
         problems: [],
         repairedBytes: 0,
       },
+      ...{ bricks: [steady], backups: steady, heapBytes: 300, bufferBytes: 200 },
       ...{ capacityBytes: 1000, usedBytes: 750, folderBytes: 900, dataBytes: 600 },
       ...change(minute),
     })),
