@@ -17,6 +17,7 @@ jobs:
       matrix:
         script:
           - sim -- --soak --minutes 120
+          - sim -- --soak --minutes 120 --small-batches
           - fuzz
     runs-on: ubuntu-24.04
     timeout-minutes: 180

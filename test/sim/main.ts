@@ -1,9 +1,7 @@
 import { parseArgs } from "node:util";
 import { type DialGroup, dialGroups } from "./engine/fault-dials.ts";
-import { type SimulationReport, simulate } from "./engine/simulate.ts";
-import { addRun, drawRun, noRuns, runLine, sumLine } from "./engine/soak.ts";
-import { readRecord, writeRecord } from "./engine/soak-record-io.ts";
-import { runTogether } from "./together/together-run.ts";
+import type { SimulationReport } from "./engine/simulate.ts";
+import { loadSmallBatches } from "./engine/small-batches-io.ts";
 
 const help = `npm run sim -- [--seed N] [--bricks N] [--hours H] [--pause MS] [--clients N] [--dials LIST] [--damage MS] [--gc MS] [--log]
 npm run sim -- --soak [--minutes M] [--runs N] [--record FILE] [--seed N] [--bricks N] [--hours H] [--pause MS] [--dials LIST] [--damage MS]
@@ -34,6 +32,9 @@ violated (it is printed), 2 when the options are wrong.
                 them. Use one file for each kind of run
   --together    use all features together on full bricks, and check that their work ends; one run,
                 or --runs seeds in a row
+  --small-batches
+                in any kind of run: bricks do long work a few records at a time, so that faults
+                interrupt it as they would on large volumes
 `;
 
 function number(
@@ -92,6 +93,7 @@ const { values } = parseArgs({
     runs: { type: "string" },
     record: { type: "string" },
     together: { type: "boolean" },
+    "small-batches": { type: "boolean" },
     soak: { type: "boolean" },
     damage: { type: "string" },
     gc: { type: "string" },
@@ -118,6 +120,14 @@ const common = {
   ...(damageEveryMs > 0 && { damageEveryMs }),
   ...(gcEveryMs > 0 && { gcEveryMs }),
 };
+
+if (values["small-batches"]) await loadSmallBatches();
+const linePrefix = values["small-batches"] ? "--small-batches " : "";
+// These import the product, so they must come after the choice of its batches.
+const { simulate } = await import("./engine/simulate.ts");
+const { addRun, drawRun, noRuns, runLine, sumLine } = await import("./engine/soak.ts");
+const { readRecord, writeRecord } = await import("./engine/soak-record-io.ts");
+const { runTogether } = await import("./together/together-run.ts");
 
 async function runOne(): Promise<boolean> {
   const listed = dials.length === dialGroups.length ? "all" : dials.join(",") || "none";
@@ -154,14 +164,16 @@ async function soak(): Promise<boolean> {
     addRun(sum, report);
     record.seedNext += 1;
     if (path !== undefined) writeRecord(path, record);
-    process.stdout.write(`${runLine(run, report)}\n`);
+    process.stdout.write(`${linePrefix}${runLine(run, report)}\n`);
   }
   end();
   return sum.violations === 0;
 }
 
 async function together(): Promise<boolean> {
-  const other = Object.keys(values).find((name) => !/^(together|seed|runs|log)$/.test(name));
+  const other = Object.keys(values).find(
+    (name) => !/^(together|seed|runs|log|small-batches)$/.test(name),
+  );
   if (other !== undefined) {
     process.stderr.write(`--${other} does not apply to --together\n\n${help}`);
     process.exit(2);
@@ -173,7 +185,7 @@ async function together(): Promise<boolean> {
     const happened = Object.entries(counts).map(([name, count]) => `${name} ${count}`);
     const verdict = violation === null ? "ok" : `VIOLATED: ${violation}`;
     process.stdout.write(
-      `--together --seed ${at}  hash=${hash}  ${happened.join(", ")}  ${verdict}\n`,
+      `${linePrefix}--together --seed ${at}  hash=${hash}  ${happened.join(", ")}  ${verdict}\n`,
     );
     if (violation !== null) violations += 1;
   }

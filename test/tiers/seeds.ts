@@ -11,6 +11,7 @@ export interface SimRun {
   /** Which optional faults are enabled. A seed reproduces a run only with the same setting. */
   readonly dials: "all" | "none";
   readonly short?: true;
+  readonly smallBatches?: true;
   /** Those of `extraGroups` that the run may draw. */
   readonly also?: readonly DialGroup[];
 }
@@ -25,7 +26,7 @@ export const quickSeeds: readonly SimRun[] = [{ ...shortRun, seed: 70_029, brick
 
 /** The seeds of `npm run test:sim`. */
 export const furtherSeeds: readonly SimRun[] = [
-  { ...shortRun, seed: 80_666, bricks: 4 },
+  { ...shortRun, seed: 80_666, bricks: 4, smallBatches: true },
   { ...shortRun, seed: 7_100_005, bricks: 7, also: ["codes"] },
   { ...shortRun, seed: 9_300_010, bricks: 6, also: ["codes", "projects"] },
 ];
@@ -54,9 +55,11 @@ function runsOf(
 }
 
 /** The options of `npm run sim` that repeat a run. */
-export function simOptions({ seed, bricks, dials, short, also = [] }: SimRun): string[] {
+export function simOptions(run: SimRun): string[] {
+  const { seed, bricks, dials, short, also = [] } = run;
   const length = short ? ["--hours", "0.006", "--pause", "1100"] : ["--hours", "0.04"];
   const isDrawn = (name: DialGroup) => !extraGroups.includes(name) || also.includes(name);
   const groups = dials === "all" ? dialGroups.filter(isDrawn) : [dials];
-  return ["--seed", String(seed), "--bricks", String(bricks), ...length, "--dials", groups.join()];
+  const faults = ["--dials", groups.join(), ...(run.smallBatches ? ["--small-batches"] : [])];
+  return ["--seed", String(seed), "--bricks", String(bricks), ...length, ...faults];
 }

@@ -176,7 +176,8 @@ export const tiers: readonly Tier[] = [
     name: "search",
     scripts: [
       "sim -- --soak --minutes 20",
-      "sim -- --together --runs 50",
+      "sim -- --together --runs 25",
+      "sim -- --together --runs 25 --small-batches",
       "fuzz",
       "mutants -- --part 1/2",
       "mutants -- --part 2/2",
