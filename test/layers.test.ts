@@ -214,7 +214,7 @@ const launchers = [
   "test/sim/scaling/main.ts",
   "test/sim/verbs/main.ts",
   "test/sim/engine/soak-record-io.ts",
-  "test/sim/engine/small-batches-io.ts",
+  "test/sim/engine/small-batches.ts",
   "test/fuzz/main.ts",
 ];
 /** The simulated clock is the one part of a simulation that drives the real event loop. */

@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 import { type DialGroup, dialGroups } from "./engine/fault-dials.ts";
 import type { SimulationReport } from "./engine/simulate.ts";
-import { loadSmallBatches } from "./engine/small-batches-io.ts";
+import { loadSmallBatches } from "./engine/small-batches.ts";
 
 const help = `npm run sim -- [--seed N] [--bricks N] [--hours H] [--pause MS] [--clients N] [--dials LIST] [--damage MS] [--gc MS] [--log]
 npm run sim -- --soak [--minutes M] [--runs N] [--record FILE] [--seed N] [--bricks N] [--hours H] [--pause MS] [--dials LIST] [--damage MS]
@@ -132,7 +132,7 @@ const { runTogether } = await import("./together/together-run.ts");
 async function runOne(): Promise<boolean> {
   const listed = dials.length === dialGroups.length ? "all" : dials.join(",") || "none";
   const options = `bricks=${bricks} hours=${hours} pause=${pauseMsMax} clients=${clients} dials=${listed}`;
-  process.stdout.write(`seed=${seed} ${options}\n`);
+  process.stdout.write(`${linePrefix}seed=${seed} ${options}\n`);
   const report = await simulate({ seed, bricks, hours, pauseMsMax, ...common }, say);
   process.stdout.write(`${summary(report)}\nhash=${report.hash}\n`);
   if (report.violation !== null) process.stdout.write(`VIOLATED: ${report.violation}\n`);

@@ -1,4 +1,5 @@
 import { MiB } from "../../sizes.ts";
+import { pageRecordsDefault } from "../walk/map-walk.ts";
 
 export interface GcOptions {
   /** A brick requests GC epochs once this fraction of its capacity is overwritten or unmapped. */
@@ -20,7 +21,7 @@ export const gcOptionsDefault: GcOptions = {
   idleMs: 3_600_000,
   cleaningBytesPerSecond: 32 * MiB,
   cleaningUrgentBytesPerSecond: 256 * MiB,
-  markPageRecords: 256,
+  markPageRecords: pageRecordsDefault,
   sweepStepChunks: 1000,
   pauseMs: 2,
 };

@@ -9,22 +9,31 @@ import { registerHooks } from "node:module";
 
 /** The constants and their small values, by the path of their module. */
 const smallBatches: Readonly<Record<string, Readonly<Record<string, number>>>> = {
+  "brick/backup/backup-run.ts": { leavesAtOnce: 1, readGrainsMax: 4, saveEveryMs: 100 },
   "brick/map/map-log.ts": { sweepStepRecords: 16 },
   "brick/map/replica/apply-entry.ts": { mergeStepGrains: 1 },
   "brick/map/replica/grain-records.ts": { pageRecords: 2 },
-  "brick/map/replica/look-up.ts": { handoffScanRecords: 2 },
+  "brick/map/replica/look-up.ts": { handoffScanRecords: 2, lookupBytesMax: 256 },
   "brick/map/replica/recovery.ts": { fetchEntriesBytesMax: 256, fetchRecordsMax: 2 },
   "brick/map/replica/requests.ts": { retireStep: 2 },
   "brick/map/replica/snapshot-lookup.ts": { comparedMax: 8 },
-  "brick/map/replica/transfer.ts": { partRecordsMax: 3, pageRecordsMax: 2 },
+  "brick/map/replica/transfer.ts": { partRecordsMax: 3, partScanMax: 64, pageRecordsMax: 2 },
+  "brick/map/replica/windows.ts": { changedRunsMax: 2 },
   "brick/map/table/map-table.ts": { pastPageMax: 2 },
   "brick/map/table/table-sweep.ts": { stepTablesMax: 2 },
+  "brick/mirror/resync.ts": { candidatesMax: 16 },
+  "brick/mirror/resync-messages.ts": { askedMax: 8, readGrainsMax: 4 },
   "brick/store/index/chunk-index.ts": { entriesPerScan: 16 },
+  "brick/store/upkeep/marks.ts": { lackingMax: 2 },
   "brick/upkeep/flatten/flattener.ts": { pageRecords: 2 },
   "brick/upkeep/gc/gc.ts": { releaseStepChunks: 2 },
   "brick/upkeep/gc/releaser.ts": { stepGrains: 2 },
   "brick/upkeep/loss/loss-check.ts": { lookUpsPerStep: 8 },
+  "brick/upkeep/repair/copy-messages.ts": { copyChunksMax: 2 },
   "brick/upkeep/walk/map-walk.ts": { pageRecordsDefault: 4 },
+  "brick/volume/restore/restored-grains.ts": { beyondMax: 8 },
+  "brick/volume/restore/volume-restore.ts": { fetchGrainsMax: 4 },
+  "brick/volume/snapshot/snapshot-reader.ts": { batchGrains: 2 },
 };
 
 /** Replaces the constants in the source of the module at `path`. Throws if one is missing. */
