@@ -5,6 +5,7 @@ import { begin, verify, writeAll } from "../../../test/testing/map/map-cluster-w
 import { MapScene } from "../../../test/testing/map/map-scene.ts";
 import { clone, cut, keysAt, pointsAt } from "../../../test/testing/map/map-snapshots.ts";
 import { ownBranch } from "../../cluster/branch-numbers.ts";
+import type { SnapshotRecord } from "../../cluster/cluster-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { UnreadRecords } from "./unread-records.ts";
 
@@ -21,13 +22,13 @@ function namesOf(cluster: MapCluster): string[] {
 }
 
 /** Collects the shard's garbage once. Returns how many grain ranges and records were dropped. */
-async function collect(cluster: MapCluster): Promise<{ runs: number; records: number }> {
+async function collect(cluster: MapCluster, page = recordsOf(cluster)) {
   const state = cluster.state();
   const replica = replicaOf(cluster, 1);
   const unread = new UnreadRecords(cluster.nodes.get(1)!.platform.clock, () => state);
   const walk = async () => {
     const garbage = [];
-    for (const entry of recordsOf(cluster)) {
+    for (const entry of page) {
       if (!(await unread.isRead(replica, entry))) garbage.push(entry);
     }
     return unread.drop(replica, garbage);
@@ -107,6 +108,54 @@ test("an origin's record is kept if a clone has a snapshot not yet in the cluste
   cluster.volumes = { clone: known };
   assert.deepEqual(await collect(cluster), { runs: 0, records: 1 });
   assert.equal(recordsOf(cluster).filter((record) => record.branch === branch).length, 0);
+});
+
+test("an origin's record is kept if a clone's snapshot arrives during the check", async () => {
+  const { cluster } = await begin(4, 1);
+  await cut(cluster, 2);
+  clone(cluster, 2, 2);
+  const first = cluster.volumes.clone!;
+  clone(cluster, 3, 2);
+  cluster.volumes = { clone: cluster.volumes.clone!, first };
+  cluster.snapshots = [];
+  cluster.tell();
+  for (const [cloned, generation] of [
+    [3, 1],
+    [2, 2],
+  ] as const) {
+    cluster.branch = cloned;
+    await cluster.fence(9);
+    await cluster.fence(9, generation);
+    await writeAll(cluster, new Map(), 0, 1, 2000);
+  }
+  const before = cluster.state();
+  const snapshot = { id: "2", volumes: { first: { ...first, generation: 2 } } };
+  cluster.volumes = { ...cluster.volumes, ...snapshot.volumes };
+  cluster.snapshots = [snapshot as unknown as SnapshotRecord];
+
+  let state = before;
+  const unread = new UnreadRecords(cluster.nodes.get(1)!.platform.clock, () => state);
+  // Every few clones, a check yields to the event loop.
+  for (let round = 0; round < 50; round += 1) {
+    state = before;
+    const isRead = unread.isRead(replicaOf(cluster, 1), recordsOf(cluster)[0]!);
+    state = cluster.state();
+    assert.equal(await cluster.world.complete(Promise.resolve(isRead)), true);
+  }
+});
+
+test("an origin's record is kept if it has gained sectors since the walk read it", async () => {
+  const { cluster } = await begin(4, 1);
+  const page = recordsOf(cluster);
+  assert.equal((await cluster.write(0, 64, 8, 1500)).status, "ok");
+  await cut(cluster, 2);
+  clone(cluster, 2, 2);
+  cluster.snapshots = [];
+  cluster.branch = 2;
+  await cluster.fence(9);
+  await writeAll(cluster, new Map(), 0, 1, 2000);
+  cluster.volumes = { clone: cluster.volumes.clone! };
+  assert.deepEqual(await collect(cluster, page), { runs: 0, records: 0 });
 });
 
 test("a clone's unmap takes effect even while GC drops a tombstone of its origin", async () => {

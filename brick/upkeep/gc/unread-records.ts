@@ -39,21 +39,26 @@ export class UnreadRecords {
 
   /** Whether a volume or snapshot still reads the record. Asynchronous only if it checks clones. */
   isRead(replica: Replica, entry: TableEntry): boolean | Promise<boolean> {
-    const readers = readersOfRecord(this.#branches, this.#state(), entry);
+    const state = this.#state();
+    const readers = readersOfRecord(this.#branches, state, entry);
     if (typeof readers === "boolean") return readers;
-    return readers.length > 0 && this.#isReadByClones(replica, entry, readers);
+    return readers.length > 0 && this.#isReadByClones(replica, state, entry, readers);
   }
 
+  /** `clones` must come from `state`: a newer state may have snapshots that the list lacks. */
   async #isReadByClones(
     replica: Replica,
+    state: ClusterState,
     entry: TableEntry,
     clones: readonly Reader[],
   ): Promise<boolean> {
     for (const clone of clones) {
-      if (reaches(replica, this.#branches, this.#state(), clone, entry)) return true;
+      if (reaches(replica, this.#branches, state, clone, entry)) return true;
       if (this.#turns.spend(0)) await this.#turns.next();
     }
-    return false;
+    // A record that has changed since the walk read it may have more sectors, which clones read.
+    const { table, shard, metadata } = replica;
+    return table.get("base", shard, metadata.incarnation, entry)?.op !== entry.value.op;
   }
 
   /**
