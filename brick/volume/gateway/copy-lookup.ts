@@ -35,10 +35,12 @@ export class OwnLookup implements CopyLookup {
     return this.#attached.state();
   }
 
-  lookUp(request: SourceRequest): void {
+  /** `brought` has the grains that were restored for this request, since a restore may forget. */
+  lookUp(request: SourceRequest, brought: readonly number[] = []): void {
     const { firstGrain, grainCount, wanted, done } = request;
     const { restoring } = this.#attached;
-    const isUnrestored = (grain: number) => restoring?.isHere(grain) === false;
+    const isUnrestored = (grain: number) =>
+      restoring?.isHere(grain) === false && !brought.includes(grain);
     const grains = Array.from({ length: grainCount }, (_, at) => firstGrain + at);
     const unrestored = grains.filter(isUnrestored);
     const answered = (reply: MapLookupReply | null) => {
@@ -55,7 +57,7 @@ export class OwnLookup implements CopyLookup {
       let waiting = lacking.length;
       const arrived = () => {
         waiting -= 1;
-        if (waiting === 0 && wanted()) this.lookUp(request);
+        if (waiting === 0 && wanted()) this.lookUp(request, [...brought, ...lacking]);
       };
       for (const grain of lacking) restoring!.bring(grain, wanted, arrived);
     };

@@ -7,7 +7,10 @@ import type { Extent } from "../../map/table/grain.ts";
  * never wait for the backup. A read waits only if the map has no record for some of its sectors.
  */
 export interface Restoring {
-  /** Whether the grain has been restored. Call this before looking the grain up, not after. */
+  /**
+   * Whether the grain has been restored. Call this before looking the grain up, not after. A
+   * restore may forget a grain, so do not ask again after `bring`.
+   */
   isHere(grain: number): boolean;
   /**
    * Fetches the grain with priority for as long as `isWanted` holds. Calls back once the grain is

@@ -1,6 +1,6 @@
 import type { GrainRange } from "../../cluster/records/restore.ts";
 
-/** The most grains remembered beyond `upTo`. A forgotten one is harmlessly fetched again. */
+/** The most grains remembered beyond `upTo`. A forgotten one has to be fetched again. */
 const beyondMax = 262_144;
 
 /** Tracks the restored grains of a backup: a contiguous prefix, plus single grains beyond it. */

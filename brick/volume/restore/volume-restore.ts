@@ -204,6 +204,8 @@ export class VolumeRestore implements Restoring {
   #nextRun(): Run | null {
     const isBusy = this.#attached.operationCount > 0;
     if (this.#asked.size > 0 || this.#fetches >= (isBusy ? 1 : otherFetchesMax)) return null;
+    // The cursor may have passed a grain that `#here` has since forgotten.
+    if (this.#isMissing(this.#here.upTo)) this.#next = Math.min(this.#next, this.#here.upTo);
     while (this.#next < this.#here.endGrain && !this.#isMissing(this.#next)) this.#next += 1;
     if (this.#awaitsConversion()) return null;
     if (this.#next >= this.#here.endGrain) return this.#retryRun();

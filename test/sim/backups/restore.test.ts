@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { flattenFromCount } from "../../../brick/cluster/flattening.ts";
 import { damagedRangesMax } from "../../../brick/cluster/records/restore.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
-import { grainBytes, MiB, TiB } from "../../../brick/sizes.ts";
+import { GiB, grainBytes, MiB, TiB } from "../../../brick/sizes.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
 import type { VolumeDone, VolumeRead } from "../../../brick/volume/volume.ts";
 import { sized } from "../../tiers/run-size.ts";
@@ -111,6 +111,19 @@ test("a nearly empty volume of 1 TiB is restored with few requests", async () =>
     const range = [grain * grainBytes, grainBytes] as const;
     expectSame(await tryRead(cluster, ...range), backup.bytesAt(...range));
   }
+});
+
+test("a restore ends although 16 GiB of other fetches have overtaken a slow one", async () => {
+  const sizeBytes = 16 * GiB + 16 * MiB;
+  const dials = { isAway: true, grainMs: 0 };
+  const { cluster, backup } = await beginRestore(dials, { volumeBytes: sizeBytes });
+  backup.grains.clear();
+  for (const grain of [0, 64]) backup.grains.set(grain, Buffer.alloc(grainBytes, 1));
+  backup.requestMs = (firstGrain) => (firstGrain === 0 ? 20_000 : 0);
+  backup.isAway = false;
+  await cluster.until(() => backup.requests.length >= sizeBytes / (4 * MiB), 20_000);
+  await untilRestored(cluster);
+  expectSame(await tryRead(cluster, 64 * grainBytes, grainBytes), backup.grains.get(64)!);
 });
 
 test("hosts can write and unmap while the backup is down, and the restore preserves that", async () => {
@@ -342,6 +355,24 @@ test("scattered damage outlasts a power cut, and costs only the grains that stay
   await untilRestored(cluster);
   for (const grain of [1, 901, 906]) expectSame(await read(grain), backup.grains.get(grain)!);
   for (const grain of [0, 2]) expectFault(await read(grain), "lost");
+});
+
+test("a copy ends although its source lies between too many damaged ranges", async () => {
+  const { cluster, backup, disk } = await beginRestore({ isAway: true });
+  backup.grains.clear();
+  backup.grains.set(2, Buffer.alloc(grainBytes, 1));
+  // The closest ranges are joined, across the empty grains 1 and 3.
+  for (let at = 0; at < damagedRangesMax; at += 1) backup.damaged.add(4 + 6 * at);
+  backup.damaged.add(0);
+  for (const grain of backup.damaged) backup.grains.set(grain, backup.grains.get(2)!);
+  backup.isAway = false;
+  await cluster.until(() => disk.record.restore!.damage?.passedBytes === volumeBytes);
+  const source = { uuid: disk.record.uuid, offsetBytes: grainBytes };
+  const target = [120 * MiB, 3 * grainBytes] as const;
+  backup.requests.length = 0;
+  await done(cluster, cluster.volumeAt(1, name)!.copyFrom(source, ...target));
+  assert.deepEqual([backup.timesAsked(1), backup.timesAsked(3)], [1, 1]);
+  expectSame(await tryRead(cluster, ...target), backup.bytesAt(grainBytes, 3 * grainBytes));
 });
 
 test("a restore completes unasked once the damaged part of its backup is back", async () => {

@@ -19,7 +19,8 @@ export class TestBackup {
   readonly grains = new Map<number, Buffer>();
   readonly damaged = new Set<number>();
   isAway = false;
-  /** The latency per grain, on top of 100 ms per request. */
+  /** The latency of a read is that of its request, plus that of each grain. */
+  requestMs = (_firstGrain: number) => 100;
   grainMs = 1;
   readonly requests: { readonly firstGrain: number; readonly count: number }[] = [];
 
@@ -41,7 +42,7 @@ export class TestBackup {
     };
     const read = async (firstGrain: number, count: number) => {
       this.requests.push({ firstGrain, count });
-      await answer(100 + count * this.grainMs);
+      await answer(this.requestMs(firstGrain) + count * this.grainMs);
       return Array.from({ length: count }, (_, at) =>
         this.damaged.has(firstGrain + at)
           ? ("damaged" as const)
