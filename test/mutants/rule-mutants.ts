@@ -368,8 +368,8 @@ const compacting = inFile("test/sim/upkeep/compaction.test.ts", [
   {
     name: "a rewritten chunk counts as protected when it is mapped, not when it was stored",
     file: "brick/upkeep/rewrite/grain-rewriter.ts",
-    text: "this.#updateMap(at, stored, gcEpoch)",
-    instead: "this.#updateMap(at, stored, this.#deps.state().gcEpoch)",
+    text: "this.#updateMap(task, stored, gcEpoch)",
+    instead: "this.#updateMap(task, stored, this.#deps.state().gcEpoch)",
     scenario: "a compacted chunk that took two GC epochs to store is stored again",
   },
   {

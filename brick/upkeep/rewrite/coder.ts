@@ -228,7 +228,8 @@ export class Coder {
     if (form.dataFragments) wanted.copies = this.#branches.copiesOf(state, at.branch)!;
     const { counts, chunks } = planCoding(records, wanted, coldOp);
     const lastOp = Math.max(...records.map(({ value }) => value.op));
-    return { task: { at, chunks, ...wanted }, counts, lastOp, isWarm: lastOp > coldOp };
+    const task = { at, plannedIn: state, records, chunks, ...wanted };
+    return { task, counts, lastOp, isWarm: lastOp > coldOp };
   }
 }
 

@@ -295,7 +295,8 @@ export class Compactor {
       if (sharing === null || (plan.freedBytes <= 0 && plan.scatteredSectors === 0)) return [];
       const lastOp = Math.max(...records.map(({ value }) => value.op));
       const isDegrading = plan.sources.some((it) => isDegraded(state, it, wanted, grain));
-      return { at, copies, pins, chunks: plan.chunks, plan, lastOp, isDegrading };
+      const task = { at, plannedIn: state, records, copies, pins, chunks: plan.chunks };
+      return { ...task, plan, lastOp, isDegrading };
     });
   }
 

@@ -13,6 +13,7 @@ import {
 } from "../../cluster/placement/placement.ts";
 import {
   copiesPossible,
+  type MapRecord,
   type Redundancy,
   redundancyOf,
   strictestOf,
@@ -44,6 +45,7 @@ import { noHooks, VolumeStats } from "../../volume/stats.ts";
 import { UnreadRecords } from "../gc/unread-records.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
 import { storedFormOf } from "./code-plan.ts";
+import { redundancyNow } from "./compaction-plan.ts";
 import {
   contentOf,
   type NewChunk,
@@ -88,6 +90,9 @@ export interface RewriterDeps {
 /** The new chunks are stored in copies, unless the task has a k. */
 export interface RewriteTask extends Redundancy, ColdForm {
   readonly at: GrainInShard;
+  /** The cluster state and the records that the plan is based on. */
+  readonly plannedIn: ClusterState;
+  readonly records: readonly MapRecord[];
   readonly chunks: readonly NewChunk[];
 }
 
@@ -159,7 +164,7 @@ export class GrainRewriter {
   }
 
   /** The number of copies and the pinned bricks that the volumes using these records require. */
-  redundancyOf(records: readonly Omit<TableEntry, "bytes">[]): Redundancy {
+  redundancyOf(records: readonly MapRecord[]): Redundancy {
     const all = records.flatMap(
       (entry) => redundancyOf(this.#branches, this.#deps.state(), entry) ?? [],
     );
@@ -224,8 +229,10 @@ export class GrainRewriter {
 
   /** Steps 2 and 3. */
   async #replace(assembled: Assembled): Promise<boolean> {
-    const { at, chunks } = assembled.task;
+    const { task } = assembled;
+    const { at, chunks } = task;
     const { counters } = this;
+    if (!this.#isStillRedundant(task, [])) return false;
     const owners = chunks.map(() => newOwner(this.#deps.platform.prng, this.#deps.state()));
     const stored: StoredChunk[] = [];
     let outcome: Outcome = "stale";
@@ -234,7 +241,7 @@ export class GrainRewriter {
     for (let tries = 1; tries <= 2 && outcome === "stale"; tries += 1) {
       const { gcEpoch } = this.#deps.state();
       const areStored = await this.#store(assembled, owners, stored);
-      outcome = areStored ? await this.#updateMap(at, stored, gcEpoch) : "not_now";
+      outcome = areStored ? await this.#updateMap(task, stored, gcEpoch) : "not_now";
       if (outcome !== "named") counters[areStored ? "refused" : "failed"] += 1;
     }
     if (outcome === "stale" || outcome === "not_now") this.#release(stored);
@@ -325,16 +332,15 @@ export class GrainRewriter {
 
   /** Step 3: points the map at the new chunks, and waits for the commit. */
   async #updateMap(
-    at: GrainInShard,
+    task: RewriteTask,
     chunks: readonly StoredChunk[],
     gcEpoch: number,
   ): Promise<Outcome> {
     const { clock } = this.#deps.platform;
+    const { at } = task;
     const { replica, branch, grain } = at;
     for (let tries = 1; tries <= namingTriesMax && isLeadConfirmed(replica); tries += 1) {
-      // A drain ends when repair finds nothing on the brick, and it may have looked already.
-      const coded = chunks.flatMap((chunk) => (chunk.dataFragments ? chunk.holders : []));
-      if (!coded.every((brick) => stays(at.state(), brick))) break;
+      if (!this.#isStillRedundant(task, chunks)) break;
       const records = recordsOfGrain(replica, branch, grain);
       const rewrite = { branch, grain, records: movedRecords(at, chunks, records) };
       // Hosts have since overwritten every copied sector, so there is nothing to update.
@@ -349,6 +355,19 @@ export class GrainRewriter {
       await pauseFor(clock, namingPauseMs);
     }
     return "not_now";
+  }
+
+  /** Repair cannot see the new chunks yet, so they have missed any drain or added copy. */
+  #isStillRedundant(task: RewriteTask, chunks: readonly StoredChunk[]): boolean {
+    const state = this.#deps.state();
+    const { copies, pins } = redundancyNow(state, this.redundancyOf(task.records));
+    if (copies > task.copies || pins.some((pin) => !task.pins.includes(pin))) return false;
+    // Like a host's write, a copy may use a brick that was draining already, as the last resort.
+    const isLastResort = (brick: BrickNumber) =>
+      [task.plannedIn, state].every((it) => brickOf(it, brick)?.status === "draining");
+    return chunks.every(({ holders, dataFragments }) =>
+      holders.every((brick) => stays(state, brick) || (!dataFragments && isLastResort(brick))),
+    );
   }
 
   /** Invalidates the grain in the gateway's cache, which still references the old chunks. */

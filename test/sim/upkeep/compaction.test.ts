@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { proposeRewrite } from "../../../brick/map/replica/upkeep-changes.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
+import { ChunkWriter, type StoreOutcome } from "../../../brick/volume/chunks/chunk-writer.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { missingOnPin, shortOfCopies } from "../engine/copies.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
@@ -326,3 +327,50 @@ test("compaction never maps a chunk that was stored two GC epochs ago", async ()
   assert.equal(propose(gcEpoch - 1), "proposed");
   assert.equal(propose(gcEpoch), "changed", "one is under way");
 });
+
+/** Holds up a rewrite between its store and its commit, during `change`. It must then give up. */
+async function outdateRewrite(
+  t: TestContext,
+  change: (cluster: SimCluster, holder: number, other: number) => Promise<unknown>,
+): Promise<void> {
+  // Short GC epochs would end the rewrite for another reason.
+  const scene = new AgedScene(1, { bricks: 4, gcEveryMs: 60_000 });
+  const { cluster } = scene;
+  await cluster.create();
+  await scene.age(1);
+  const held: { outcome: StoreOutcome; done: (outcome: StoreOutcome) => void }[] = [];
+  const { store } = ChunkWriter.prototype;
+  const holding: typeof store = function (this: ChunkWriter, chunk, wanted, done) {
+    return store.call(this, chunk, wanted, (outcome) => held.push({ outcome, done }));
+  };
+  const { mock } = t.mock.method(ChunkWriter.prototype, "store", holding);
+  await cluster.until(() => held.length > 0);
+  mock.restore();
+  const { outcome, done } = held[0]!;
+  assert.ok(outcome.ok);
+  const holder = outcome.holders.find((brick) => brick !== scene.leader.number)!;
+  await change(cluster, holder, cluster.otherThan(...outcome.holders));
+  await cluster.run(500);
+  done(outcome);
+  await cluster.until(() => scene.sum("grains") + scene.sum("refused") + scene.sum("failed") > 0);
+  assert.deepEqual([scene.sum("grains"), scene.sum("refused")], [0, 1]);
+  await scene.compacted(0);
+  await scene.check(1);
+}
+
+test("a rewrite gives up if a brick with its new chunk has been drained meanwhile", (t) =>
+  outdateRewrite(t, async (cluster, number) => {
+    await cluster.api("POST /v1/bricks/{number}/drain", { number });
+    await cluster.until(() => cluster.state.bricks[number]!.moving);
+    await cluster.until(() => !cluster.state.bricks[number]!.moving);
+  }));
+
+test("a rewrite gives up if the volume has got more copies meanwhile", (t) =>
+  outdateRewrite(t, (cluster) =>
+    cluster.api("POST /v1/volumes/{name}/set", { name: volumeName, copies: 3 }),
+  ));
+
+test("a rewrite gives up if the volume has been pinned meanwhile", (t) =>
+  outdateRewrite(t, (cluster, _, brick) =>
+    cluster.api("POST /v1/volumes/{name}/pin", { name: volumeName, brick }),
+  ));
