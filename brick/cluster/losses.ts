@@ -28,6 +28,11 @@ export function shardLosses(state: ClusterState): ShardLoss[] {
   return Object.values(lossChecksOf(state).shards).flatMap(({ loss }) => loss ?? []);
 }
 
+/** Whether a shard lacks more chunks than it could list, and nothing reads the listed ones. */
+export function hasUnnamedLoss(state: ClusterState): boolean {
+  return shardLosses(state).some((loss) => loss.isPartial && loss.chunks === 0);
+}
+
 /** What the volume lacks as it is now, for each shard in which it lacks something. */
 export function presentLosses(state: ClusterState, volume: VolumeRecord) {
   return volume.shards.flatMap((shard) => {

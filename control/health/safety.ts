@@ -5,7 +5,13 @@ import {
   isReachable,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { isGone, isLossCheckDue, isRefilling, shardLosses } from "../../brick/cluster/losses.ts";
+import {
+  hasUnnamedLoss,
+  isGone,
+  isLossCheckDue,
+  isRefilling,
+  shardLosses,
+} from "../../brick/cluster/losses.ts";
 import { areTogether } from "../../brick/cluster/placement/failure-domain.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement/placement.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
@@ -114,7 +120,7 @@ export function removalRisk(
     if (shardLosses(state).some(({ chunks }) => chunks > 0)) {
       return { why: "some data has no copy on any other brick", isFinal: true };
     }
-    return isCheckingLosses ? uncounted : null;
+    return isCheckingLosses || hasUnnamedLoss(state) ? uncounted : null;
   }
   if (hasDataOnlyOn(facts, [number])) {
     return { why: "it has the only copy of some data", isFinal: true };

@@ -4,6 +4,7 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import {
+  hasUnnamedLoss,
   isLossCheckDue,
   isShardLost,
   lostShards,
@@ -67,11 +68,10 @@ function incompleteCopies({ state }: HealthInput): Finding[] {
 
 /** Reports that END is still checking for lost data, after disk damage or the loss of a brick. */
 export function doubtProblems({ state }: HealthInput): Finding[] {
-  const isUnnamed = shardLosses(state).some((loss) => loss.isPartial && loss.chunks === 0);
   const due = state.shards.filter(
     (shard, at) => isLossCheckDue(state, at) && !isShardLost(state, shard),
   );
-  if (due.length === 0 && !isUnnamed) return [];
+  if (due.length === 0 && !hasUnnamedLoss(state)) return [];
   const bricks = Object.values(state.bricks);
   const away = downBricks(state);
   return [
