@@ -35,7 +35,7 @@ export interface EndurancePlan {
 const [bricks, copies] = [3, 2];
 /** The database's share of the bricks at first. Its log and the snapshots bring that to 75 %. */
 const databaseShare = 0.66;
-/** A share of the free space. The database's first writes take the logs the rest of the way. */
+/** A share of the free space. The database's first writes fill the rest of the bricks' logs. */
 const preconditionShare = 0.97;
 const sampleEveryMs = 10_000;
 /** Each quarter of a run has whole rounds of faults: one for each this many minutes of the run. */

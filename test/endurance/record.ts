@@ -28,7 +28,7 @@ export interface SiteSample {
   /** The parts of `all`, which show where a growth comes from. */
   readonly bricks: readonly ProcessUse[];
   readonly backups: ProcessUse;
-  /** The oldest brick's objects and buffers, with garbage. Its memory also has free pages. */
+  /** The oldest brick's objects and buffers, with garbage but without freed pages. */
   readonly heapBytes: number;
   readonly bufferBytes: number;
   readonly capacityBytes: number;

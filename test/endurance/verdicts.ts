@@ -116,8 +116,9 @@ const gauges: readonly Gauge[] = [
     noise: () => 2,
   },
   {
-    name: "folders beyond the data, %",
-    read: (at) => beyondData(at.folderBytes, at),
+    // The logs have their full size from the start, so new data are no reason to grow.
+    name: "folders, % of the capacity",
+    read: (at) => (100 * at.folderBytes) / at.capacityBytes,
     noise: () => 2,
   },
 ];
