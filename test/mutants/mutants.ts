@@ -20,6 +20,7 @@ import { handoverMutants } from "./handover-mutants.ts";
 import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { keptSnapshotMutants } from "./kept-snapshot-mutants.ts";
 import { limitMutants } from "./limit-mutants.ts";
+import { longWorkMutants } from "./long-work-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { mirrorLinkMutants } from "./mirror-link-mutants.ts";
 import { mirrorMutants } from "./mirror-mutants.ts";
@@ -129,6 +130,7 @@ export const mutants: readonly Mutant[] = [
   ...notifyMutants,
   ...scaleMutants,
   ...overlayMutants,
+  ...longWorkMutants,
   ...walkMutants,
   ...cipherMutants,
   ...secretMutants,
