@@ -16,6 +16,8 @@ export interface Transaction {
 export interface ProcessUse {
   readonly memoryBytes: number;
   readonly openFiles: number;
+  /** The part of `openFiles` that are segments of a log, and not deleted. */
+  readonly openSegments: number;
 }
 
 export interface SiteSample {

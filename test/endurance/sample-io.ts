@@ -1,4 +1,6 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
+import { basename } from "node:path";
+import { segmentOfName } from "../../brick/log/segment-files.ts";
 import { residentBytes } from "../bench/jobs/process-cost.ts";
 import type { RealCluster } from "../harness/real-cluster-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
@@ -34,14 +36,25 @@ function childrenOf(pid: number): number[] {
 }
 
 function useOf(pids: readonly number[]): ProcessUse {
-  const use = { memoryBytes: 0, openFiles: 0 };
+  const use = { memoryBytes: 0, openFiles: 0, openSegments: 0 };
   for (const pid of pids) {
     try {
       use.memoryBytes += residentBytes(pid);
-      use.openFiles += readdirSync(`/proc/${pid}/fd`).length;
+      const links = readdirSync(`/proc/${pid}/fd`).map((fd) => `/proc/${pid}/fd/${fd}`);
+      use.openFiles += links.length;
+      use.openSegments += links.filter(isSegment).length;
     } catch {
       // A backup process has just ended, and uses nothing.
     }
   }
   return use;
+}
+
+function isSegment(link: string): boolean {
+  try {
+    return segmentOfName(basename(readlinkSync(link))) !== null;
+  } catch {
+    // The file has just been closed.
+    return false;
+  }
 }

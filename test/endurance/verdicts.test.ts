@@ -5,7 +5,7 @@ import { parseTransactions, type RunRecord, type SiteSample, siteNames } from ".
 import { judgeFullness, judgeGrowth, judgeHealth, judgeHistory, judgePauses } from "./verdicts.ts";
 
 const transactions = parseTransactions("0 1 9000 0 7 500 1000\n1 1 20 0 8 0 0\n0 2 30 0 99 0 0\n");
-const steady = { memoryBytes: 1000, openFiles: 100 };
+const steady = { memoryBytes: 1000, openFiles: 100, openSegments: 50 };
 
 /** A run of 100 minutes, which is steady except for what `change` returns. */
 function runWith(change: (minute: number) => Partial<SiteSample>): RunRecord {
@@ -47,7 +47,11 @@ test("a copy fails if it lacks a client's last transaction, an earlier one, or a
 test("each kind of leak fails a run, but growing data and a warm-up do not", () => {
   const failuresWith = (change: (minute: number) => Partial<SiteSample>) =>
     judgeGrowth(runWith(change)).filter(({ holds }) => !holds).length / siteNames.length;
-  const leaking = (minute: number) => ({ memoryBytes: 1000 + 3 * minute, openFiles: 100 + minute });
+  const leaking = (minute: number) => ({
+    ...steady,
+    memoryBytes: 1000 + 3 * minute,
+    openFiles: 100 + minute,
+  });
   assert.equal(
     failuresWith((minute) => ({ oldest: leaking(minute) })),
     2,
@@ -68,6 +72,14 @@ test("each kind of leak fails a run, but growing data and a warm-up do not", () 
     failuresWith((minute) => ({ all: leaking(Math.min(minute, 50)) })),
     0,
   );
+});
+
+test("more open segments fail a run only in the brick that is never restarted", () => {
+  const holdsIn = (part: "oldest" | "all") => {
+    const use = (minute: number) => ({ ...steady, openFiles: 100 + minute, openSegments: minute });
+    return judgeGrowth(runWith((minute) => ({ [part]: use(minute) }))).every(({ holds }) => holds);
+  };
+  assert.deepEqual([holdsIn("oldest"), holdsIn("all")], [false, true]);
 });
 
 test("a run fails without samples, or on bricks that were half empty", () => {

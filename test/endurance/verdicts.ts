@@ -109,7 +109,12 @@ const gauges: readonly Gauge[] = [
   { name: "memory of brick 1, MiB", read: (at) => at.oldest.memoryBytes / MiB, noise: twentieth },
   { name: "memory of all, MiB", read: (at) => at.all.memoryBytes / MiB, noise: twentieth },
   { name: "open files of brick 1", read: (at) => at.oldest.openFiles, noise: twentieth },
-  { name: "open files of all", read: (at) => at.all.openFiles, noise: twentieth },
+  {
+    // A restarted brick opens its segments again as it needs them, faster or slower with its load.
+    name: "open files of all, without log segments",
+    read: ({ all }) => all.openFiles - all.openSegments,
+    noise: twentieth,
+  },
   {
     name: "used space beyond the data, %",
     read: (at) => beyondData(at.usedBytes, at),
