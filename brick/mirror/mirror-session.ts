@@ -31,8 +31,8 @@ export function faultText(error: unknown): string {
 
 /**
  * One connection between the bricks that serve a mirror. The caller asks, the other end replies in
- * order, and the stream runs beside that. A broken session is never resumed. So every wait rejects
- * with a `MirrorFault` once the session has ended, and the steps need not handle that one by one.
+ * order, and the stream runs beside that. A broken session is never resumed. So a wait rejects
+ * with a `MirrorFault` once the session has ended, unless its condition holds already.
  */
 export class MirrorSession {
   /** Why the session has ended, or null. */

@@ -280,8 +280,8 @@ export class PrimarySession {
     const gateways = this.#isStreaming ? this.#gateways : [];
     const settled = await Promise.all(gateways.map((gateway) => gateway.writesSettled()));
     if (settled.includes(false)) throw new MirrorFault("the mirror is moving to another brick");
-    // After the end of the session, writes have landed without being streamed.
-    if (this.#isStreaming) session.check();
+    // An ended session drops writes and the rest of the resync, so its length proves nothing.
+    session.check();
     const { lengthBytes } = link;
     await session.until(() => link.acknowledgedBytes >= lengthBytes);
   }
