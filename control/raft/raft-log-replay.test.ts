@@ -100,6 +100,19 @@ test("entries after a missing batch are dropped if the term changed across the g
   assert.deepEqual(log, entries(1, [1, 1, 1]));
 });
 
+test("a missing batch that the snapshot covers costs no later entry, whatever its term", () => {
+  const bytes = fileOf([entries(1, [1]), null, entries(3, [1, 2, 2])]);
+  const tail = { latest: { batch: 3, lastIndex: 5, lastTerm: 2 }, isLast: true };
+  const after = (index: number, term: number) => {
+    const { log, lostThroughIndex } = replayLog([{ number: 1, bytes }], tail, { index, term });
+    return [log, lostThroughIndex];
+  };
+  assert.deepEqual(after(4, 2), [entries(5, [2]), null]);
+  // These snapshots are a later leader's, and contradict the log.
+  assert.deepEqual(after(3, 3), [[], null]);
+  assert.deepEqual(after(2, 3), [[], 5]);
+});
+
 test("a flushed batch that vanished from the log is detected by the file `tail`", () => {
   const bytes = fileOf([entries(1, [1, 1])]);
   const same = replay(bytes, { batch: 2, lastIndex: 4, lastTerm: 1 });

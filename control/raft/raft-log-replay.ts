@@ -357,6 +357,11 @@ class LogAssembly {
   #bridge({ index, term }: Hole): void {
     this.#gap = false;
     this.isDamaged = true;
+    // This entry replaces all later ones, and the snapshot covers all earlier ones.
+    if (index <= this.#base.index) {
+      this.#log = [];
+      return;
+    }
     const last = this.#last();
     if (last.term !== term) {
       this.lost = true;
