@@ -27,8 +27,8 @@ import {
 import { changeMessages, decodeChange } from "./forwarded-changes.ts";
 import { ForwardedReads, readName } from "./forwarded-reads.ts";
 
-/** The most writes per sender and volume remembered to detect duplicates. More are refused. */
-const rememberedMax = 65_536;
+/** The most writes per sender and volume remembered to detect duplicates. More are dropped. */
+export const rememberedMax = 65_536;
 
 /**
  * A write that may have been in transit for longer than this is first confirmed with its portal.
@@ -173,6 +173,8 @@ export class ForwardService {
       answerWhenDone(known, reply);
       return;
     }
+    // The limit spares resends and cancels: only their answers let the table empty again.
+    if (sender.changes.size >= rememberedMax) return;
     const origin = originOf(asker, request);
     const change: Change = { task: origin.task, answer: null, waiting: [reply] };
     sender.changes.set(sequence, change);
@@ -230,7 +232,7 @@ export class ForwardService {
     answerWhenDone(change, reply);
   }
 
-  /** The sender's recent writes, or null to drop a request that is stale or over the limit. */
+  /** The sender's recent writes, or null to drop a stale request. */
   #sender({ from, boot }: Asker, request: ForwardRequest): Sender | null {
     let senders = this.#senders.get(request.uuid);
     if (senders === undefined) this.#senders.set(request.uuid, (senders = new Map()));
@@ -245,7 +247,7 @@ export class ForwardService {
       if (sequence >= sender.lowWater) break;
       sender.changes.delete(sequence);
     }
-    return sender.changes.size < rememberedMax ? sender : null;
+    return sender;
   }
 }
 
