@@ -524,3 +524,18 @@ test("an announced record whose branch has left the cache hides no later change"
   for (let grain = 10; grain < 20; grain += 1) table.get("base", 7, 1, at(2, grain));
   assert.deepEqual(table.get("base", 7, 1, at(1, 1)), record(2));
 });
+
+test("cold records among rewrites of a hot one keep no more memory than the cache may have", () => {
+  const cacheBytesMax = 100_000;
+  const table = new MapTable({ cacheBytesMax });
+  const keyOf = (grain: number) => ({ branch: 1, grain, generation: 0 });
+  const coldKeys = Array.from({ length: 200 }, (_, at) => keyOf(1 + at));
+  for (const key of coldKeys) {
+    table.put("base", 1, 1, key, record(3));
+    for (let count = 0; count < 20; count += 1) table.put("base", 1, 1, keyOf(0), record(3));
+  }
+  table.collect();
+  table.collected();
+  const kept = new Set(coldKeys.map((key) => table.getRecord("base", 1, 1, key)!.buffer));
+  assert.ok([...kept].reduce((sum, { byteLength }) => sum + byteLength, 0) <= cacheBytesMax);
+});

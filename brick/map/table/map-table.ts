@@ -1,5 +1,6 @@
 import { assert } from "../../assert.ts";
 import { LinkedSet } from "../../memory/linked-set.ts";
+import { copyIfPinning } from "../../memory/small-buffers.ts";
 import { keyAfter } from "../../platform/kv-key.ts";
 import type { Kv, KvChange } from "../../platform/platform.ts";
 import {
@@ -394,6 +395,8 @@ export class MapTable {
     for (const entry of this.#collecting) {
       entry.collecting = false;
       if (entry.dirty || entry.bucket.table.dropped) continue;
+      // A cold record would keep the slab that it shares with old versions of hot ones.
+      entry.bytes &&= copyIfPinning(entry.bytes);
       this.#cache(entry);
     }
     this.#collecting = [];
