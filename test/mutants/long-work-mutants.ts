@@ -66,4 +66,48 @@ export const longWorkMutants: readonly Mutant[] = [
       scenario: "a lost brick is not safe to remove while some lost chunks are unlisted",
     },
   ]),
+  ...inFile("test/sim/mirrors/session-cuts.test.ts", [
+    {
+      name: "long work: a resync that is cut in its last step counts as complete",
+      file: "control/mirror/primary-session.ts",
+      text: "session.check();\n    const { lengthBytes }",
+      instead: "const { lengthBytes }",
+      scenario: "a planned failover loses nothing, whichever of its steps is cut",
+    },
+  ]),
+  ...inFile("control/raft/raft-log-replay.test.ts", [
+    {
+      name: "long work: damage below Raft's snapshot costs the log",
+      file: "control/raft/raft-log-replay.ts",
+      text: "index <= this.#base.index",
+      instead: "false",
+      scenario: "a missing batch that the snapshot covers costs no later entry, whatever its term",
+    },
+    {
+      name: "long work: a gap hides that Raft's snapshot contradicts the log",
+      file: "control/raft/raft-log-replay.ts",
+      text: "index <= this.#base.index",
+      instead: "index <= this.#base.index + 1",
+      scenario: "a missing batch that the snapshot covers costs no later entry, whatever its term",
+    },
+  ]),
+  ...inFile("brick/volume/forward/forward-service.test.ts", [
+    {
+      name: "long work: a full table of forwarded writes drops cancels",
+      file: "brick/volume/forward/forward-service.ts",
+      text: "return sender;",
+      instead: "return sender.changes.size < rememberedMax ? sender : null;",
+      scenario: "a full table of forwarded writes drops only new writes, so it can empty again",
+    },
+  ]),
+  ...inFile("brick/map/table/map-table.slow.test.ts", [
+    {
+      name: "long work: cold map records keep their slabs",
+      file: "brick/map/table/map-table.ts",
+      text: "entry.bytes &&= copyIfPinning(entry.bytes);",
+      instead: "",
+      scenario:
+        "cold records among rewrites of a hot one keep no more memory than the cache may have",
+    },
+  ]),
 ];
