@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { type MapCluster, replicaOf } from "../../test/testing/map/map-cluster.ts";
 import { begin, verify, writeAll } from "../../test/testing/map/map-cluster-writes.ts";
 import { grainsPerShardRun } from "../cluster/cluster-state.ts";
+import { sectorsPerGrain } from "../sizes.ts";
 import { bitmapBytes, ChangeBitmap } from "./replica/changed-grains.ts";
 
 const grains = 300;
@@ -83,6 +84,22 @@ test("a primary that has restarted meanwhile scans the shard for the changes", a
   await cluster.start(1);
   cluster.view({ primary: 1, members: [1], chain: [...cluster.shard.chain, cluster.shard] });
   assert.equal(await catchUp(cluster, 2, expected), grains);
+});
+
+test("a new replica gets a shard in which every sector was written singly", async () => {
+  const { cluster } = await begin(34, 0);
+  for (let sector = 0; sector < sectorsPerGrain; sector += 1)
+    await cluster.write(0, sector, 1, sector + 1);
+  const written = await cluster.sectors(0);
+  // Copying the record is much quicker than writing all grains in that way.
+  const { table, metadata } = replicaOf(cluster, 1);
+  const record = table.scan("base", 0, metadata.incarnation, null, 1).entries[0]!;
+  for (let grain = 1; grain < grains; grain += 1)
+    table.putRecord("base", 0, metadata.incarnation, { ...record, grain }, record.bytes);
+  cluster.crash(3);
+  await catchUp(cluster, 3, new Map());
+  for (let grain = 0; grain < grains; grain += 1)
+    assert.deepEqual(await cluster.sectors(grain), written);
 });
 
 test("bitmaps that outgrow the budget are given up, and their memory is free again", () => {

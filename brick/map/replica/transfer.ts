@@ -1,6 +1,8 @@
+import { assert } from "../../assert.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
+import { messageBodyBytesMax } from "../../rpc/frame.ts";
 import type { TableEntry } from "../table/cached-records.ts";
-import { decodeGrain } from "../table/grain.ts";
+import { decodeGrain, grainRecordBytesMax } from "../table/grain.ts";
 import { type GrainKey, uint32Max, uint48Max } from "../table/map-table-keys.ts";
 import { putBase } from "./apply-entry.ts";
 import { send } from "./replica.ts";
@@ -18,6 +20,10 @@ const partBytesMax = 256 * 1024;
 /** The most records scanned for one message. Those that the receiver has are skipped, not sent. */
 const partScanMax = 4096;
 const pageRecordsMax = 256;
+/** A page of fragmented grains ends early. A message may exceed its own limits by one page. */
+const pageBytesMax = 512 * 1024;
+assert(grainRecordBytesMax <= pageBytesMax);
+assert(partBytesMax + pageBytesMax + 32 * (partRecordsMax + pageRecordsMax) < messageBodyBytesMax);
 /** Seeking to a page counts as scanning this many records. */
 const pageCostMin = 32;
 const resendAfterMs = 200;
@@ -112,8 +118,10 @@ function* pagesBetween(replica: Replica, from: GrainKey | null, last: GrainKey |
       pageRecordsMax,
       last,
     );
-    yield page.entries;
-    after = page.next;
+    let pageBytes = 0;
+    const fitting = page.entries.filter(({ bytes }) => (pageBytes += bytes.length) <= pageBytesMax);
+    yield fitting;
+    after = fitting.length < page.entries.length ? fitting.at(-1)! : page.next;
   } while (after !== null);
 }
 
