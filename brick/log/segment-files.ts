@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import type { Disk, DiskFile } from "../platform/platform.ts";
+import { type Disk, DiskError, type DiskFile } from "../platform/platform.ts";
 import { KiB } from "../sizes.ts";
 
 export const logFolder = "log";
@@ -98,6 +98,17 @@ export class SegmentFiles {
       if (open?.users === 0) this.#close(open);
       // A late reader may be opening the old name. No writer must share its failure.
       else await open?.file.catch(() => {});
+    }
+  }
+
+  /** Durably gives the segment an empty file, if its own has disappeared. */
+  async createIfLost(segment: number): Promise<void> {
+    try {
+      await this.with(segment, async () => {});
+    } catch (error) {
+      if (!(error instanceof DiskError && error.code === "ENOENT")) throw error;
+      await this.with(segment, (file) => file.sync(), { create: true });
+      await this.#disk.syncFolder(logFolder);
     }
   }
 

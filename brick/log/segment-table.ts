@@ -13,7 +13,7 @@ export class SegmentTable {
   readonly slots: SlotTable;
   /** The preallocated segments, in the order in which the log will use them. */
   readonly ready: Segment[] = [];
-  /** The free segments in descending order, so that `pop` takes the lowest number. */
+  /** The free segments. `pop` takes the lowest number, and empty files after all others. */
   readonly #free: Segment[] = [];
   #current: Segment | null = null;
   #numberNext = 1;
@@ -164,6 +164,7 @@ export class SegmentTable {
   }
 
   #sortFree(): void {
-    this.#free.sort((a, b) => b.number - a.number);
+    const hasSpace = ({ preparedBytes, wipe }: Segment) => Number(preparedBytes > 0 || wipe);
+    this.#free.sort((a, b) => hasSpace(a) - hasSpace(b) || b.number - a.number);
   }
 }

@@ -3,10 +3,17 @@ import { batchAlignBytes } from "../log/batch-format.ts";
 import { startNewEpoch } from "../log/segment.ts";
 import type { SegmentFiles } from "../log/segment-files.ts";
 import type { Segments } from "../log/segments.ts";
+import { GiB } from "../sizes.ts";
 import { encodeSegmentRow, segmentKvKey } from "./index/store-keys.ts";
 import type { IndexSpace } from "./space/index-space.ts";
 import { recycledIn } from "./store-open.ts";
 import type { Superblock, SuperblockCopies } from "./superblock.ts";
+
+/**
+ * Free segments keep this much of their space for reuse, and further ones are truncated. Every start
+ * searches them for batches, which must not take hours after a large volume was deleted.
+ */
+const keptFreeBytesMax = 2 * GiB;
 
 interface RecycleDeps {
   readonly segments: Segments;
@@ -16,12 +23,14 @@ interface RecycleDeps {
   readonly copies: SuperblockCopies;
 }
 
-/** Frees segments that hold no live data, and returns their count. Only one call at a time. */
+/** Frees some segments without live data, and returns their count. Only one call at a time. */
 export async function recycleSegments(
   { segments, files, indexSpace, superblock, copies }: RecycleDeps,
   coveredPosition: number,
 ): Promise<number> {
-  const found = segments.table.recyclable(coveredPosition);
+  // A crash in the middle leaves all of these free, and with their space.
+  const countMax = Math.ceil(keptFreeBytesMax / segments.table.segmentBytes);
+  const found = segments.table.recyclable(coveredPosition).slice(0, countMax);
   if (found.length === 0) return 0;
   // 1. Persist each segment's new epoch (reuse count), which invalidates all pointers into it.
   const rows = found.map((segment) => {
@@ -41,6 +50,7 @@ export async function recycleSegments(
   for (const segment of found) {
     assert(segment.state === "closed", "a segment in use must not be overwritten");
     assert(segment.liveBytes === 0, "live chunks must not be overwritten");
+    await files.createIfLost(segment.number);
     await files.with(segment.number, async (file) => {
       await file.write(0, [Buffer.alloc(batchAlignBytes)]);
       await file.sync();
@@ -51,7 +61,15 @@ export async function recycleSegments(
     });
     // 4. A file of slots gets its name back, or a replay would not look for batches in it.
     await files.setKind(segment.number, false);
-    // 5. Only now may the log write to the segment again.
+    // 5. Give surplus space back to the file system.
+    if (segments.table.preparedFreeBytes >= keptFreeBytesMax) {
+      await files.with(segment.number, async (file) => {
+        await file.truncate(0);
+        await file.sync();
+      });
+      segment.preparedBytes = 0;
+    }
+    // 6. Only now may the log write to the segment again.
     segments.release(segment);
   }
   return found.length;

@@ -310,7 +310,10 @@ export async function replayFrom(
     await file.sync();
     const sizeBytes = Math.min(await file.sizeBytes(), segments.segmentBytes);
     segment.preparedBytes = sizeBytes - (sizeBytes % batchAlignBytes);
-    opened.push({ file, segment, reader: new SegmentReader(file, sizeBytes) });
+    // There may be more truncated segments than a process may have open files.
+    const isTruncated = sizeBytes === 0 && segment.state === "free";
+    if (isTruncated && segment.number !== checkpoint.segment) await file.close();
+    else opened.push({ file, segment, reader: new SegmentReader(file, sizeBytes) });
   }
   if (opened.length > 0) await platform.disk.syncFolder(logFolder);
   const sources: ReplaySegment[] = opened.map(({ segment, reader }) => {

@@ -24,6 +24,7 @@ const smallBatches: Readonly<Record<string, Readonly<Record<string, number>>>> =
   "brick/mirror/resync.ts": { candidatesMax: 16 },
   "brick/mirror/resync-messages.ts": { askedMax: 8, readGrainsMax: 4 },
   "brick/store/index/chunk-index.ts": { entriesPerScan: 16 },
+  "brick/store/recycle.ts": { keptFreeBytesMax: 4 * 2 ** 20 },
   "brick/store/upkeep/marks.ts": { lackingMax: 2 },
   "brick/upkeep/flatten/flattener.ts": { pageRecords: 2 },
   "brick/upkeep/gc/gc.ts": { releaseStepChunks: 2 },
