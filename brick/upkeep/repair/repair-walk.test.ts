@@ -83,6 +83,17 @@ test("a shard that needs no repair is not rescanned until the bricks change", ()
   assert.ok(walk.isDue(0));
 });
 
+test("a goal that comes back needs a new scan", () => {
+  const walk = new RepairWalk();
+  walk.setGoal("draining");
+  walkThrough(walk, []);
+  walk.setGoal("cancelled");
+  walk.begin(0);
+  walk.setGoal("draining");
+  assert.notEqual(walk.scannedGoal, walk.goal);
+  assert.deepEqual(walkThrough(walk, [taskWith(1)]), [1]);
+});
+
 test("an under-replicated write during a scan triggers another scan", () => {
   const walk = new RepairWalk();
   walk.setGoal("a");

@@ -75,6 +75,8 @@ export class RepairWalk extends ShardWalk {
 
   override restart(): void {
     super.restart();
+    // A goal can come back, as when a drain is cancelled and begun again.
+    this.cleanGoal = this.scannedGoal = "";
     this.#setPass(null);
   }
 

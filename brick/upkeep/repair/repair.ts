@@ -173,6 +173,9 @@ export class Repair {
     if (Object.entries(state).some(([name, part]) => part !== later[name])) this.#stateChanges += 1;
     this.#seenState = state;
     this.#forgetEndedMoves(state);
+    // The walks must see each goal, or a drain could be cancelled and begun again unnoticed.
+    for (const replica of this.#deps.map.led())
+      for (const walkOf of [this.#walkOf, this.#raiseOf]) walkOf(replica);
     const { raise } = this.#causes();
     if (raise === this.#refreshedFor) return;
     this.#refreshedFor = raise;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
+import { RepairWalk } from "../../../brick/upkeep/repair/repair-walk.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import {
   extentsOf,
@@ -149,4 +150,17 @@ test("a repair that lacks a brick scans ever less often, and goes on when one is
   assert.equal(walk.recordCount, recordCount);
   await cluster.join();
   await cluster.poll(() => hasTwoCopies(cluster), 60_000);
+});
+
+test("a drain that is cancelled and begun again at once scans every shard anew", async (t) => {
+  const cluster = await startWithData();
+  const leaving = cluster.nonVoter;
+  await cluster.submit({ type: "drainBrick", number: leaving, drain: true });
+  await cluster.until(() => isRepairIdle(cluster) && hasLeftViews(cluster, leaving), 300_000);
+  const restarts = t.mock.method(RepairWalk.prototype, "restart").mock;
+  // Between these two, a gateway may place chunks on the brick.
+  for (const drain of [false, true])
+    await cluster.submit({ type: "drainBrick", number: leaving, drain });
+  await cluster.run(100);
+  assert.equal(new Set(restarts.calls.map((call) => call.this)).size, cluster.state.shards.length);
 });
