@@ -57,6 +57,15 @@ test("the scan for missing chunks is repeated if a write skipped the pinned bric
   assert.ok(walk.isComplete("disk"));
 });
 
+test("a pinned copy stays incomplete during the scan for a write that skipped it", () => {
+  const walk = new PinWalk();
+  walk.setGoal("view 1");
+  scan(walk, 0, 0);
+  walk.noteMissed("disk", true, 0);
+  walk.begin(retryMs);
+  assert.equal(walk.isComplete("disk"), false);
+});
+
 test("while the pinned brick is down, scans are rare and nothing is fetched", () => {
   const walk = new PinWalk();
   walk.setGoal("view 1");

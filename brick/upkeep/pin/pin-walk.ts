@@ -26,6 +26,8 @@ export class PinWalk extends ShardWalk {
   #found = new Map<string, PinShare>();
   /** Volumes with writes that committed without their pinned brick since the scan began. */
   #missed = new Set<string>();
+  /** Volumes with such writes that no finished scan has counted. */
+  #uncounted = new Set<string>();
   /** The scan found chunks missing on a pinned brick that can accept data. */
   #canFetch = false;
   /** True if a chunk could not be copied during the current fetch pass. */
@@ -45,7 +47,7 @@ export class PinWalk extends ShardWalk {
 
   /** Whether the pinned brick has all of the volume's chunks that this shard references. */
   isComplete(volume: string): boolean {
-    return this.shareOf(volume)?.leftBytes === 0 && !this.#missed.has(volume);
+    return this.shareOf(volume)?.leftBytes === 0 && !this.#uncounted.has(volume);
   }
 
   override begin(nowMs: number): void {
@@ -70,6 +72,7 @@ export class PinWalk extends ShardWalk {
   /** Records that a write committed without a copy on the volume's pinned brick. */
   noteMissed(volume: string, isPinOpen: boolean, nowMs: number): void {
     this.#missed.add(volume);
+    this.#uncounted.add(volume);
     this.repeatBy(nowMs + (isPinOpen ? retryMs : downScanMs));
   }
 
@@ -81,6 +84,7 @@ export class PinWalk extends ShardWalk {
       return;
     }
     this.#shares = this.#found;
+    this.#uncounted = new Set(this.#missed);
     this.#isScanned = true;
     this.isFetching = this.#canFetch;
     this.#failed = false;
