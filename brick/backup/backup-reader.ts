@@ -18,15 +18,9 @@ export class BackupReader {
   /** Rejects with a DamagedBackupError if the top page is damaged, so that nothing can be read. */
   static async open(repository: Repository, record: BackupRecord): Promise<BackupReader> {
     const top = topOf(record);
-    const readSound = async (entries: readonly Entry[]): Promise<Buffer[]> => {
-      if (entries[0]!.hash.equals(top.hash)) return repository.readPages(entries);
-      const pages = await unlessDamagedBackup(() => repository.readPages(entries));
-      if (pages !== null) return pages;
-      if (entries.length === 1) return [pageOf(new Array(fanOut).fill(unknownEntry))];
-      const singly: Buffer[] = [];
-      for (const entry of entries) singly.push(...(await readSound([entry])));
-      return singly;
-    };
+    const unknownPage = () => pageOf(new Array(fanOut).fill(unknownEntry));
+    const readSound = (entries: readonly Entry[]) =>
+      repository.readPages(entries, entries[0]!.hash.equals(top.hash) ? undefined : unknownPage);
     const leaves = await repository.leaves(record, undefined, readSound);
     return new BackupReader(repository, record, leaves);
   }

@@ -272,12 +272,24 @@ class BackupRun {
     if (begun?.record.snapshot.takenMs !== this.#about.snapshot.takenMs) return null;
     const { record } = begun;
     const leaves = await unlessDamagedBackup(() => repository.leaves(record));
-    if (leaves === null) return null;
+    if (leaves === null || !(await this.#areReusable(leaves))) return null;
     for (let index = 0; index < record.doneLeaves!; index += 1) {
       this.#leaves.set(index, leaves.at(index));
       this.#doneBytes += this.#changed[index]! * grainBytes;
     }
     return record;
+  }
+
+  /** Reads the leaves of a checkpoint that the cache lacks, such as those of another brick. */
+  async #areReusable(leaves: Entries): Promise<boolean> {
+    const indexes = Array.from({ length: leaves.count }, (_, index) => index);
+    let areSound = true;
+    await inParallel(indexes, async (index) => {
+      const leaf = leaves.at(index);
+      if (isZero(leaf) || this.#deps.known.filledAt(leaf.place) !== undefined) return;
+      if ((await this.#reusedPageAt(leaf)) === null) areSound = false;
+    });
+    return areSound;
   }
 
   async #save(doneLeaves: number): Promise<void> {
@@ -314,7 +326,7 @@ class BackupRun {
     if (isUnchanged && isZero(old)) return zeroEntry;
     const oldFilled = isZero(old) ? null : this.#deps.known.filledAt(old.place);
     if (isUnchanged && oldFilled && isWithin(oldFilled, filled)) return old;
-    const oldPage = isZero(old) ? zeroPage : await this.#pageAt(old);
+    const oldPage = isZero(old) ? zeroPage : await this.#reusedPageAt(old);
     if (isUnchanged && oldPage !== null && isWithin(filledBits(oldPage), filled)) return old;
     const first = index * fanOut;
     const count = Math.min(fanOut, this.#source.sizeBytes / grainBytes - first);
@@ -409,6 +421,12 @@ class BackupRun {
       const made = await this.#storeLeaf(index, (at) => (isDead(at) ? null : entryIn(page!, at)));
       this.#leaves.set(index, made);
     });
+  }
+
+  async #reusedPageAt(leaf: Entry): Promise<Buffer | null> {
+    const page = await this.#pageAt(leaf);
+    if (page !== null) this.#deps.known.addPacksOf(leaf, page);
+    return page;
   }
 
   #pageAt(entry: Entry): Promise<Buffer | null> {

@@ -16,7 +16,7 @@ import { DamagedBackupError, type Repository } from "./repository.ts";
  *     "b" keyed hash[32] of a block -> its location[16]
  *     "p" keyed hash[32] of all bytes of a page, locations included -> its location[16]
  *     "f" location[16] of a page -> bitmap[32] of its non-zero entries
- *     "k" name of a pack file, as "blocks/ID" -> empty: the index points into this pack
+ *     "k" name of a pack file, as "blocks/ID" -> empty: the index or a reused page points into it
  *     "a" name of a backup -> empty: the backup has been indexed
  *     "l" name of a removal list -> empty: the list's locations have been evicted
  *     "t" -> wall-clock time of the last backup run, as text
@@ -66,6 +66,11 @@ export class KnownBlocks {
       { key: keyOf("f", place), value: filled! },
     ]);
     this.#write([...changes, ...this.#newPacks("pages", pages)]);
+  }
+
+  /** Makes `packsMissing` cover a leaf page that is reused, even if `learn` has not indexed it. */
+  addPacksOf(leaf: Entry, page: Buffer): void {
+    this.#write([...this.#newPacks("pages", [leaf]), ...this.#newPacks("blocks", entriesOf(page))]);
   }
 
   #newPacks(folder: PackFolder, stored: readonly Pick<Stored, "place">[]): KvChange[] {

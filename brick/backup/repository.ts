@@ -35,12 +35,19 @@ const publishMsMax = 60 * 60_000;
 /** Something that a backup needs is damaged or gone. */
 export class DamagedBackupError extends Error {
   override readonly name = "DamagedBackupError";
-  /** The pack file with the damaged hash tree page. Undefined if the damage is elsewhere. */
-  readonly pagePack: string | undefined;
-  constructor(message: string, pagePack?: string) {
+  /** The pack files with damaged hash tree pages. Empty if the damage is elsewhere. */
+  readonly pagePacks: readonly string[];
+  constructor(message: string, pagePacks: readonly string[] = []) {
     super(message);
-    this.pagePack = pagePack;
+    this.pagePacks = pagePacks;
   }
+}
+
+/** The error for one or more damaged hash tree pages. Its message names the first. */
+export function damagedPagesError(pages: readonly Entry[]): DamagedBackupError {
+  const packs = new Set(pages.map(({ place }) => decodePlace(place).pack));
+  const message = `page ${pages[0]!.hash.toString("hex")} is damaged or gone`;
+  return new DamagedBackupError(message, [...packs]);
 }
 
 /** Runs the read, and returns null if it hits damaged or missing backup data. */
@@ -227,14 +234,20 @@ export class Repository {
 
   // Reading the pages of a backup's hash tree.
 
-  /** Reads and verifies non-zero hash tree pages, or rejects with a DamagedBackupError. */
-  async readPages(entries: readonly Entry[]): Promise<Buffer[]> {
+  /**
+   * Reads and verifies non-zero hash tree pages. A damaged one is replaced by what `substitute`
+   * returns. Without that function, it rejects with a DamagedBackupError.
+   */
+  async readPages(
+    entries: readonly Entry[],
+    substitute?: (damaged: Entry) => Buffer,
+  ): Promise<Buffer[]> {
     const pages = await this.pages.read(entries.map(({ place }) => place));
     return pages.map((page, index) => {
-      const { hash, place } = entries[index]!;
-      if (page?.length === pageBytes && pageHash(page).equals(hash)) return page;
-      const { pack } = decodePlace(place);
-      throw new DamagedBackupError(`page ${hash.toString("hex")} is damaged or gone`, pack);
+      const entry = entries[index]!;
+      if (page?.length === pageBytes && pageHash(page).equals(entry.hash)) return page;
+      if (substitute === undefined) throw damagedPagesError([entry]);
+      return substitute(entry);
     });
   }
 

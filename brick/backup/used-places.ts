@@ -9,8 +9,13 @@ import { fanOut } from "./digest.ts";
 import { packSlotsMax } from "./pack.ts";
 import { inParallel } from "./pack-reader.ts";
 import type { PackFolder } from "./pack-writer.ts";
-import { decodePlace, type Entry, entryIn, hasBit, isZero, setBit } from "./page.ts";
-import { DamagedBackupError, type Repository, unlessDamagedBackup } from "./repository.ts";
+import { decodePlace, type Entry, entryIn, hasBit, isZero, pageOf, setBit } from "./page.ts";
+import {
+  DamagedBackupError,
+  damagedPagesError,
+  type Repository,
+  unlessDamagedBackup,
+} from "./repository.ts";
 
 /** How many hash tree pages are read in one batch. */
 const pagesAtOnce = 64;
@@ -129,7 +134,10 @@ export async function walkBackup(
   }
 }
 
-/** Marks a leaf page as used only after it was read and all its blocks are marked. */
+/**
+ * Marks a leaf page as used only after it was read and all its blocks are marked. Damaged pages are
+ * reported last, because the next backup would reuse what a verification had left out.
+ */
 async function walkPages(
   repository: Repository,
   record: BackupRecord,
@@ -137,7 +145,16 @@ async function walkPages(
   visit: Visit,
 ): Promise<void> {
   const news: Entry[] = [];
-  const leaves = await repository.leaves(record, ({ place }) => used.add("pages", place));
+  const damaged = new Set<Entry>();
+  const read = (entries: readonly Entry[]) =>
+    repository.readPages(entries, (entry) => {
+      damaged.add(entry);
+      return pageOf([]);
+    });
+  const markPage = (entry: Entry) => {
+    if (!damaged.has(entry)) used.add("pages", entry.place);
+  };
+  const leaves = await repository.leaves(record, markPage, read);
   for (let index = 0; index < leaves.count; index += 1) {
     const entry = leaves.at(index);
     if (!isZero(entry) && !used.has("pages", entry.place)) news.push(entry);
@@ -146,12 +163,13 @@ async function walkPages(
     news.slice(at * pagesAtOnce, (at + 1) * pagesAtOnce),
   );
   await inParallel(groups, async (entries) => {
-    for (const [position, page] of (await repository.readPages(entries)).entries()) {
+    for (const [position, page] of (await read(entries)).entries()) {
       const blocks = Array.from({ length: fanOut }, (_, at) => entryIn(page, at)).filter(
         (entry) => !isZero(entry) && used.add("blocks", entry.place),
       );
-      used.add("pages", entries[position]!.place);
+      markPage(entries[position]!);
       if (blocks.length > 0) await visit(blocks);
     }
   });
+  if (damaged.size > 0) throw damagedPagesError([...damaged]);
 }

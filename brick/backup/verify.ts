@@ -59,7 +59,7 @@ export async function verifyBackups(
     if (outcome === "deleted") deleted.add(name);
     if (typeof outcome === "string") continue;
     damaged.add(name);
-    if (outcome.pagePack !== undefined) bad.add(`pages/${outcome.pagePack}`);
+    for (const pack of outcome.pagePacks) bad.add(`pages/${pack}`);
   }
   for (const name of await missingPacks(repository, used)) bad.add(name);
   const result = () => {
