@@ -128,7 +128,7 @@ export class StoppedLog {
   /** Finds gaps in the segment numbers. `last` is a segment known to have existed, or 0. */
   missingSegments(last: number): number[] {
     const known = new Set(this.#sizes.keys());
-    const highest = Math.max(last, ...known);
+    const highest = [...known].reduce((most, number) => Math.max(most, number), last);
     return Array.from({ length: highest }, (_, at) => at + 1).filter(
       (number) => !known.has(number),
     );

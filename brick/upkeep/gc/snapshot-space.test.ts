@@ -140,3 +140,13 @@ test("the snapshot space walk counts every grain once, including unchanged ones"
   cluster.view({ primary: 2, members: [1, 2] });
   assert.deepEqual(await counted(), [0], "another brick leads the shard");
 });
+
+test("a chunk counts once, although thousands of versions repeat it throughout their grain", () => {
+  const { extents } = grain(0, ...new Array(16).fill(1));
+  const records = Array.from({ length: 10_000 }, (_, at) =>
+    past(at + 1, { op: 1, generation: at, extents }),
+  );
+  const space = new SnapshotSpace();
+  space.addGrain(new Branches(), stateOf({ snapshots: [2] }), branch, records);
+  assert.equal(space.bytes, 4 * KiB);
+});

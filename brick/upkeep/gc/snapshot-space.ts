@@ -72,8 +72,9 @@ function disjointParts(parts: readonly ChunkPart[]): readonly ChunkPart[] {
   return cuts.flatMap((first, at) => {
     const covering = parts.filter((part) => part.first <= first && first < part.end);
     if (covering.length === 0) return [];
-    const after = Math.min(...covering.map((part) => part.after));
-    const upTo = Math.max(...covering.map((part) => part.upTo));
+    // There may be more parts than a call can take as arguments.
+    const after = covering.reduce((least, part) => Math.min(least, part.after), liveGeneration);
+    const upTo = covering.reduce((most, part) => Math.max(most, part.upTo), 0);
     return { first, end: cuts[at + 1]!, after, upTo };
   });
 }

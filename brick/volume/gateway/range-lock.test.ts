@@ -108,3 +108,17 @@ test("releasing a write that still waits unblocks the writes queued after it", (
   lock.release(first);
   assert.equal(lock.waitingCount, 0);
 });
+
+test("writes that release as soon as they are granted run one after another, not nested", () => {
+  const lock = new RangeLock();
+  const ended: number[] = [];
+  const ranges: HeldRange[] = [0, 1, 2, 3].map(
+    (at) =>
+      lock.write(0, 1, () => {
+        lock.release(ranges[at]!);
+        ended.push(at);
+      })!,
+  );
+  lock.release(ranges[0]!);
+  assert.deepEqual(ended, [1, 2, 3]);
+});

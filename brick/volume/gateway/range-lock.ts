@@ -33,6 +33,8 @@ export class RangeLock {
   readonly #writes: HeldRange[] = [];
   readonly #reads = new LinkedSet<HeldRange>();
   readonly #waiting = new LinkedSet<HeldRange>();
+  /** The ranges that the running `release` grants, in order. */
+  readonly #granting: HeldRange[] = [];
   #arrivals = 0;
 
   get heldCount(): number {
@@ -108,11 +110,16 @@ export class RangeLock {
       if (other.blockers === 0) ready.push(other);
     }
     for (const other of ready) this.#waitNoMore(other);
-    for (const other of ready) {
+    // A command that is refused releases at once, so nested grants could overflow the stack.
+    const isNested = this.#granting.length > 0;
+    for (const other of ready) this.#granting.push(other);
+    if (isNested) return;
+    for (const other of this.#granting) {
       const { granted } = other;
       other.granted = null;
       granted?.();
     }
+    this.#granting.length = 0;
   }
 
   #waitNoMore(range: HeldRange): void {
