@@ -13,7 +13,7 @@ import {
   write10,
 } from "../testing/initiator.ts";
 import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
-import { memoryWaitMsMax } from "../wire/limits.ts";
+import { memoryWaitMsMax, nexusLossRetryMs } from "../wire/limits.ts";
 import { decodeLun } from "../wire/lun.ts";
 import { taskManagementRequest, taskManagementResponse } from "../wire/pdu.ts";
 
@@ -205,6 +205,24 @@ test("RESERVE(6) of a lost nexus is released, even if the cluster is unavailable
   portalGroup.clock.advance(10_000);
   await settled();
   assert.equal(volume.unit().reservations.reserve6, null);
+});
+
+test("a late release for a lost nexus spares the RESERVE(6) of its next session", async () => {
+  const { portalGroup, volumes } = twoDisks();
+  const volume = volumes[0]!;
+  const initiator = login(portalGroup);
+  const nexus = initiator.connection.session!.luns.get(3)!.nexus.id;
+  await volume.changeUnit({ type: "reserve6", nexus });
+  volume.fault = { code: "unavailable", reason: "test" };
+  initiator.lose();
+  await settled();
+  login(portalGroup);
+  await settled();
+  volume.fault = null;
+  await volume.changeUnit({ type: "reserve6", nexus });
+  portalGroup.clock.advance(nexusLossRetryMs);
+  await settled();
+  assert.deepEqual(volume.unit().reservations.reserve6, nexus);
 });
 
 test("commands sent after a reset wait until it completes, and are not aborted by it", async () => {

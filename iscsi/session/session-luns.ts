@@ -144,6 +144,8 @@ function releaseReserve6(
     if (tried >= nexusLossRetriesMax) return;
     portalGroup.clock.after(nexusLossRetryMs, () => {
       // If the initiator port has logged in again, it keeps the reservation.
+      const live = portalGroup.units.get(unit.volume.info.uuid)?.unit.nexuses ?? [];
+      if ([...live].some(({ id }) => sameNexus(id, nexus.id))) return;
       if (holdsReserve6(unit, nexus)) releaseReserve6(portalGroup, unit, nexus, tried + 1);
     });
   });
