@@ -9,6 +9,7 @@ import type { Platform } from "../../brick/platform/platform.ts";
 import { reportedWorkersMax, type Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import type { LevelRange } from "../../brick/rpc/feature-level.ts";
+import { messageBodyBytesMax } from "../../brick/rpc/frame.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Store } from "../../brick/store/store.ts";
@@ -30,6 +31,8 @@ import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 
 /** The most volumes that a report lists as missing their encryption keys. */
 const keysNamedMax = 8;
+/** The length of the lists in a report that had to be shortened. */
+const shortListMax = 2048;
 const count = z.number().min(0);
 
 const mirrorReport: z.ZodType<MirrorReport> = z.object({
@@ -186,6 +189,8 @@ const statsSchema = z.object({
   /** The space that snapshots and recovery points hold in the shards that this brick leads. */
   past: z.object({
     shards: z.array(count),
+    /** Only the largest branches are listed, and without `snapshotBytes`. */
+    isShortened: z.literal(true).optional(),
     branches: z.array(
       z.object({
         branch: count,
@@ -324,8 +329,29 @@ function pastStats({ shards, branches }: PastCount): BrickStats["past"] {
 
 export function serveStats(node: StatsSources): void {
   node.calls.handle(brickStatsMessage, (_request, reply) => {
-    reply(brickStats(node));
+    reply(shortenedToFit(brickStats(node)));
   });
+}
+
+/**
+ * With thousands of volumes a report outgrows a message, and the brick would seem silent. So it
+ * leaves out figures of single volumes, which then show as not counted.
+ */
+export function shortenedToFit(stats: BrickStats): BrickStats {
+  const fits = (it: BrickStats) => Buffer.byteLength(JSON.stringify(it)) <= messageBodyBytesMax;
+  if (fits(stats)) return stats;
+  const branches = stats.past.branches
+    .toSorted((a, b) => b.bytes - a.bytes)
+    .slice(0, shortListMax)
+    .map((branch) => ({ ...branch, snapshotBytes: [] }));
+  const shorter: BrickStats = { ...stats, past: { ...stats.past, branches, isShortened: true } };
+  if (fits(shorter)) return shorter;
+  return {
+    ...shorter,
+    coding: { ...stats.coding, shards: [], branches: [] },
+    pins: [],
+    stalledVolumes: stats.stalledVolumes.slice(0, shortListMax),
+  };
 }
 
 /** Resolves to null if the brick does not answer. */

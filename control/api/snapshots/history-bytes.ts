@@ -18,7 +18,7 @@ export class HistoryBytes {
   readonly #branches: Map<number, BranchPast[]>;
 
   constructor(state: ClusterState, stats: Iterable<Pick<BrickStats, "past">>) {
-    const counts = [...stats].map(({ past }) => past);
+    const counts = [...stats].map(({ past }) => past).filter((past) => !past.isShortened);
     this.#state = state;
     this.#shards = new Set(counts.flatMap(({ shards }) => shards));
     const branches = counts.flatMap((count) => count.branches);
