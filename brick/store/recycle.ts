@@ -10,8 +10,8 @@ import { recycledIn } from "./store-open.ts";
 import type { Superblock, SuperblockCopies } from "./superblock.ts";
 
 /**
- * Free segments keep this much of their space for reuse, and further ones are truncated. Every start
- * searches them for batches, which must not take hours after a large volume was deleted.
+ * Free segments keep this much of their space for reuse, and further ones are truncated. Every
+ * start searches them for batches, which must not take hours after a large volume was deleted.
  */
 const keptFreeBytesMax = 2 * GiB;
 

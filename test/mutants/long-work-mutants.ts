@@ -110,4 +110,148 @@ export const longWorkMutants: readonly Mutant[] = [
         "cold records among rewrites of a hot one keep no more memory than the cache may have",
     },
   ]),
+  ...inFile("brick/upkeep/repair/repair-walk.test.ts", [
+    {
+      name: "long work: a second drain counts the scan of the first",
+      file: "brick/upkeep/repair/repair-walk.ts",
+      text: 'this.cleanGoal = this.scannedGoal = "";',
+      instead: "",
+      scenario: "a goal that comes back needs a new scan",
+    },
+  ]),
+  ...inFile("brick/upkeep/pin/pin-walk.test.ts", [
+    {
+      name: "long work: a pinned copy is complete while it is scanned",
+      file: "brick/upkeep/pin/pin-walk.ts",
+      text: "!this.#uncounted.has",
+      instead: "!this.#missed.has",
+      scenario: "a pinned copy stays incomplete during the scan for a write that skipped it",
+    },
+  ]),
+  ...inFile("brick/backup/reused-damage.test.ts", [
+    {
+      name: "long work: a verification ends at the first damaged page",
+      file: "brick/backup/used-places.ts",
+      text: "(await read(entries))",
+      instead: "(await repository.readPages(entries))",
+      scenario: "a damaged page hides no other damage from a verification",
+    },
+    {
+      name: "long work: a backup trusts the packs of a base that is not indexed",
+      file: "brick/backup/backup-run.ts",
+      text: "this.#reusedPageAt(old)",
+      instead: "this.#pageAt(old)",
+      scenario: "a missing page hides no missing pack from a brick without a cache",
+    },
+    {
+      name: "long work: a backup trusts the packs of another brick's checkpoint",
+      file: "brick/backup/backup-run.ts",
+      text: "this.#reusedPageAt(leaf))",
+      instead: "this.#pageAt(leaf))",
+      scenario: "a brick that resumes another's backup uploads again what the store has lost",
+    },
+    {
+      name: "long work: a backup resumes a checkpoint that lacks a page",
+      file: "brick/backup/backup-run.ts",
+      text: "return areSound;",
+      instead: "return true;",
+      scenario: "a brick that resumes another's backup uploads again what the store has lost",
+    },
+  ]),
+  ...inFile("test/sim/upkeep/repair.test.ts", [
+    {
+      name: "long work: repair overlooks a short break of a drain",
+      file: "brick/upkeep/repair/repair.ts",
+      text: "[this.#walkOf, this.#raiseOf]",
+      instead: "[this.#raiseOf]",
+      scenario: "a drain that is cancelled and begun again at once scans every shard anew",
+    },
+  ]),
+  ...inFile("brick/map/catch-up.test.ts", [
+    {
+      name: "long work: a catch-up sends a page of any size",
+      file: "brick/map/replica/transfer.ts",
+      text: "yield fitting;",
+      instead: "yield page.entries;",
+      scenario: "a new replica gets a shard in which every sector was written singly",
+    },
+    {
+      name: "long work: a catch-up skips the rest of a long page",
+      file: "brick/map/replica/transfer.ts",
+      text: "fitting.length < page.entries.length",
+      instead: "false",
+      scenario: "a new replica gets a shard in which every sector was written singly",
+    },
+  ]),
+  ...inFile("brick/volume/gateway/range-lock.test.ts", [
+    {
+      name: "long work: range locks are granted recursively",
+      file: "brick/volume/gateway/range-lock.ts",
+      text: "if (isNested) return;",
+      instead: "",
+      scenario: "writes that release as soon as they are granted run one after another, not nested",
+    },
+  ]),
+  ...inFile("iscsi/session/session-luns.test.ts", [
+    {
+      name: "long work: a retry releases the RESERVE(6) of a live session",
+      file: "iscsi/session/session-luns.ts",
+      text: "[...live].some(({ id }) => sameNexus(id, nexus.id))",
+      instead: "false",
+      scenario: "a late release for a lost nexus spares the RESERVE(6) of its next session",
+    },
+  ]),
+  ...inFile("brick/upkeep/gc/snapshot-space.test.ts", [
+    {
+      name: "long work: counting snapshot space overflows the stack",
+      file: "brick/upkeep/gc/snapshot-space.ts",
+      text: "covering.reduce((most, part) => Math.max(most, part.upTo), 0)",
+      instead: "Math.max(...covering.map((part) => part.upTo))",
+      scenario:
+        "a chunk counts once, although thousands of versions repeat it throughout their grain",
+    },
+  ]),
+  ...inFile("control/node/brick-stats.test.ts", [
+    {
+      name: "long work: a brick's report outgrows its message",
+      file: "control/node/brick-stats.ts",
+      text: "if (fits(shorter))",
+      instead: "if (true)",
+      scenario: "the report on 16,384 volumes with 65,536 snapshots fits into a message",
+    },
+  ]),
+  ...inFile("test/real/free-segments.test.ts", [
+    {
+      name: "long work: free segments keep all their space",
+      file: "brick/store/recycle.ts",
+      text: "segments.table.preparedFreeBytes >= keptFreeBytesMax",
+      instead: "false",
+      scenario:
+        "after a large delete, a start neither searches all free segments nor keeps them open",
+    },
+    {
+      name: "long work: a start keeps truncated segments open",
+      file: "brick/store/store-open.ts",
+      text: "isTruncated && segment.number",
+      instead: "false && segment.number",
+      scenario:
+        "after a large delete, a start neither searches all free segments nor keeps them open",
+    },
+    {
+      name: "long work: recycling a lost file crashes the brick",
+      file: "brick/store/recycle.ts",
+      text: "await files.createIfLost(segment.number);",
+      instead: "",
+      scenario: "a segment whose file has disappeared is recycled and used again",
+    },
+  ]),
+  ...inFile("brick/log/segment-table.test.ts", [
+    {
+      name: "long work: the log prefers truncated segments",
+      file: "brick/log/segment-table.ts",
+      text: "hasSpace(a) - hasSpace(b) || ",
+      instead: "",
+      scenario: "free segments that have their space are used before truncated ones",
+    },
+  ]),
 ];

@@ -38,7 +38,7 @@ export const pinMutants: readonly Mutant[] = [
     {
       name: "a pinned brick counts as complete although an entry was missed",
       file: "brick/upkeep/pin/pin-walk.ts",
-      text: "return this.shareOf(volume)?.leftBytes === 0 && !this.#missed.has(volume);",
+      text: "return this.shareOf(volume)?.leftBytes === 0 && !this.#uncounted.has(volume);",
       instead: "return this.shareOf(volume)?.leftBytes === 0;",
       scenario: "the scan for missing chunks is repeated if a write skipped the pinned brick",
     },
