@@ -79,8 +79,9 @@ interface UncachedChange {
  * evicted.
  */
 export class MapTable {
-  /** The records that `scan` has returned, for whatever purpose. */
+  /** The records that `scan` has returned, for whatever purpose, and their encoded size. */
   scannedCount = 0;
+  scannedBytes = 0;
   readonly #options: MapTableOptions;
   #kv: Kv | null = null;
   /** Set while `runOver` runs a query. */
@@ -244,6 +245,7 @@ export class MapTable {
       const until = earlier(storedTo, changedTo);
       mergeInto(entries, limit, stored, changed, until);
       this.scannedCount += entries.length - (limit - want);
+      for (const { bytes } of entries.slice(limit - want)) this.scannedBytes += bytes.length;
       if (entries.length >= limit) break;
       if (until === last) return { entries, next: null };
       if (read !== undefined) return { entries, next: until };

@@ -128,8 +128,10 @@ export class Coder {
     const { share, state } = this.#deps;
     const { found } = walk;
     const plans: Plan[] = [];
-    for (const [nth, entry] of page.entries.entries()) {
-      const at = this.#grainBegunBy(page, entry, page.entries[nth - 1]);
+    let before: TableEntry | undefined;
+    for (const entry of page.entriesWithinBudget()) {
+      const at = this.#grainBegunBy(page, entry, before);
+      before = entry;
       const plan = at && this.#plan(at, walk);
       if (!plan) continue;
       addCounts(found.counts, at.branch, plan.counts);

@@ -217,7 +217,6 @@ export class Compactor {
         : cluster.meanShare(debtBytes);
     const shareMin = Math.min(debtShareMax, meanMargin * meanShare);
     const isExact = mode !== "pressed" || walk.fruitlessCount > 0;
-    walk.pass.countedTo = entries.at(-1) ?? walk.pass.countedTo;
     const planned = await this.#plan(page, this.#grainsIn(page, isExact ? 0 : shareMin));
     const due = planned.filter((task) => this.#isDue(walk, task, mode, shareMin));
     const { batchBytes, batchCount } = this.#pace(mode);
@@ -233,16 +232,17 @@ export class Compactor {
    * The page's grains that may have at least this debt for each byte of data. The others are
    * counted at a glance. A grain is met at its present record, or else at its first past one.
    */
-  #grainsIn({ replica, walk, entries }: Page<CompactionWalk>, shareMin: number): TableEntry[] {
+  *#grainsIn(page: Page<CompactionWalk>, shareMin: number): Iterable<TableEntry> {
+    const { replica, walk } = page;
     const { table, shard, metadata } = replica;
     const state = this.#deps.state();
     // Only a plan can tell what clones have left unread of an origin.
     const isOrigin = (branch: number) => !this.#branches.isWritten(state, branch);
-    return entries.filter((entry, at) => {
+    let last = walk.after;
+    const needsPlan = (entry: TableEntry) => {
       const { grain, bytes: record, value } = entry;
       const branch = ownBranch(entry.branch);
       if (isPastBranch(entry.branch)) {
-        const last = entries[at - 1] ?? walk.after;
         if (last?.branch === entry.branch && last.grain === grain) return false;
         const key = { branch, grain, generation: 0 };
         const present = table.getRecord("base", shard, metadata.incarnation, key);
@@ -258,17 +258,21 @@ export class Compactor {
       walk.noteFound(debt);
       walk.pass.mayHaveDebt = walk.pass.isPutOff = true;
       return false;
-    });
+    };
+    for (const entry of page.entriesWithinBudget()) {
+      if (needsPlan(entry)) yield entry;
+      last = walk.pass.countedTo = entry;
+    }
   }
 
   /** Counts the debt of these grains exactly, and returns the rewrites that would pay it. */
   async #plan(
     { replica, walk }: Page<CompactionWalk>,
-    entries: readonly TableEntry[],
+    entries: Iterable<TableEntry>,
   ): Promise<Compaction[]> {
     const state = this.#deps.state();
-    walk.pass.mayHaveDebt ||= entries.length > 0;
-    const grains = entries.flatMap((entry) => {
+    const grains = Array.from(entries, (entry) => {
+      walk.pass.mayHaveDebt = true;
       const at = this.#rewriter.grainAt(replica, ownBranch(entry.branch), entry.grain);
       const records = readRecords(
         at,
@@ -280,7 +284,7 @@ export class Compactor {
       const grain = { at, records, sources, wanted, ...redundancyNow(state, wanted) };
       const plan = planCompaction(state, grain, new Map());
       return plan.debt.bytes > 0 ? { ...grain, plan } : [];
-    });
+    }).flat();
     // If some sources prove to be shared, others may move in their place.
     const asked = grains.flatMap(({ sources, plan }) =>
       [...sources.values()].filter((it) => plan.sources.includes(it) || it.isRead.includes(0)),

@@ -70,6 +70,27 @@ test("a pass continues after a wait, and starts over when its goal changes", asy
   assert.equal(seen.length, 9 + recordCount);
 });
 
+test("a page ends early once its job has read many more records, and none is left out", async () => {
+  const { add, run } = await scene();
+  const pages: number[][] = [];
+  add({
+    pageRecords: recordCount,
+    visit: ({ replica: { table, metadata }, entriesWithinBudget }) => {
+      const readMuch = ({ grain }: { grain: number }) => {
+        // About 400 KB.
+        for (let count = 0; count < 250; count += 1)
+          table.scan("base", 0, metadata.incarnation, null, recordCount);
+        return grain;
+      };
+      pages.push(Array.from(entriesWithinBudget(), readMuch));
+      return true;
+    },
+  });
+  await run();
+  assert.deepEqual(pages[0], [0, 1, 2]);
+  assert.deepEqual(pages.flat(), [...new Array(recordCount).keys()]);
+});
+
 test("a page that a job has not finished is read again", async () => {
   const { add, run } = await scene();
   const seen: number[] = add({ visit: () => seen.length !== 6 });

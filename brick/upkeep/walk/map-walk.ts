@@ -22,6 +22,8 @@ import type { ShardWalk } from "./shard-walk.ts";
  */
 
 export const pageRecordsDefault = 256;
+/** A plan takes about ten times the memory of the encoded records that it is made of. */
+const furtherBytesMax = 1024 * 1024;
 /** The shortest pause between two pages of a job. */
 const pauseMs = 2;
 /** The poll interval of jobs that have nothing to do. */
@@ -46,6 +48,11 @@ export interface Page<Walk extends ShardWalk = ShardWalk> {
   readonly replica: Replica;
   readonly walk: Walk;
   readonly entries: readonly TableEntry[];
+  /**
+   * The entries, for a job that reads all versions of their grains as it goes. A journal keeps
+   * thousands, so this ends early once the job has read much. The rest begins the next page.
+   */
+  entriesWithinBudget(): Iterable<TableEntry>;
   /** False once the walk is obsolete, or the job must wait. */
   mayGoOn(): boolean;
   /** Shows the job as failing, until a pass of this shard has no error or needs no repeat. */
@@ -194,7 +201,20 @@ export class MapWalk {
     const noteProgress = () => {
       if (!hasFailed) lane.worker.noteProgress();
     };
-    const page = { replica, walk, entries, mayGoOn, noteError, noteProgress };
+    function* entriesWithinBudget(): Iterable<TableEntry> {
+      const endBytes = replica.table.scannedBytes + furtherBytesMax;
+      for (const [at, entry] of entries.entries()) {
+        yield entry;
+        const { branch, grain, generation } = entry;
+        // Never within a grain, or the job would read its versions again for each of them.
+        const following = entries[at + 1] ?? entry;
+        if (following.grain === grain && following.branch === branch) continue;
+        if (replica.table.scannedBytes <= endBytes) continue;
+        next = { branch, grain, generation };
+        return;
+      }
+    }
+    const page = { replica, walk, entries, entriesWithinBudget, mayGoOn, noteError, noteProgress };
     if (!mayGoOn() || !(await lane.job.visit(page))) return;
     noteProgress();
     if (!isCurrent()) return;

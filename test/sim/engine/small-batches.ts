@@ -31,7 +31,7 @@ const smallBatches: Readonly<Record<string, Readonly<Record<string, number>>>> =
   "brick/upkeep/gc/releaser.ts": { stepGrains: 2 },
   "brick/upkeep/loss/loss-check.ts": { lookUpsPerStep: 8 },
   "brick/upkeep/repair/copy-messages.ts": { copyChunksMax: 2 },
-  "brick/upkeep/walk/map-walk.ts": { pageRecordsDefault: 4 },
+  "brick/upkeep/walk/map-walk.ts": { furtherBytesMax: 1024, pageRecordsDefault: 4 },
   "brick/volume/restore/restored-grains.ts": { beyondMax: 8 },
   "brick/volume/restore/volume-restore.ts": { fetchGrainsMax: 4 },
   "brick/volume/snapshot/snapshot-reader.ts": { batchGrains: 2 },
