@@ -5,7 +5,7 @@ import { type BackupRecord, unfinishedFolder } from "./backup-record.ts";
 import { compressed, decompressed, type Frame, packOf, packSlotsMax } from "./pack.ts";
 import { inParallel, unlessDamaged } from "./pack-reader.ts";
 import type { PackFolder } from "./pack-writer.ts";
-import { hasBit, pageBytes } from "./page.ts";
+import { hasBit, pageBytes, setBit } from "./page.ts";
 import {
   encodeList,
   freedFolder,
@@ -168,15 +168,19 @@ async function listUnused(
     }
     await inParallel(packs, async ({ pack, sizeBytes }) => {
       const live = used[folder].get(pack) ?? noSlots;
-      if (others.some((earlier) => isCovered(earlier.list[folder][pack], live))) return;
+      const isListed = (bits: Buffer) =>
+        others.some((earlier) => isCovered(earlier.list[folder][pack], bits));
+      if (isListed(live)) return;
       const isEmpty = live.equals(noSlots);
       // An erasure-coded store cannot compact a partly used pack, so its blocks stay reusable.
       if (!isEmpty && repository.objects.isInFragments) return;
       const frames = isEmpty ? [] : await repository[folder].frames(pack);
       // Leave a damaged pack alone: verification reports the backups that need it.
-      if (frames === null || (!isEmpty && frames.every((_, slot) => hasBit(live, slot)))) return;
-      list[folder][pack] = liveBitsText(live);
-      laterBytes += isEmpty ? sizeBytes : deadBytes(frames, live);
+      if (frames === null) return;
+      const kept = isEmpty ? live : keptOf(frames, live);
+      if (isListed(kept) || (!isEmpty && frames.every((_, slot) => hasBit(kept, slot)))) return;
+      list[folder][pack] = liveBitsText(kept);
+      laterBytes += isEmpty ? sizeBytes : deadBytes(frames, kept);
     });
   }
   if (Object.keys(list.blocks).length + Object.keys(list.pages).length === 0) {
@@ -188,6 +192,21 @@ async function listUnused(
 }
 
 const noSlots = Buffer.alloc(packSlotsMax / 8);
+
+/** A block that a compaction has replaced with zeros compresses to less than this. */
+const freedFrameBytesMax = 32;
+
+/**
+ * The slots that a list leaves usable. Unused blocks stay so until they are over half of the pack.
+ * Otherwise scattered overwrites would put nearly every pack on every list.
+ */
+function keptOf(frames: readonly Frame[], live: Buffer): Buffer {
+  if (2 * deadBytes(frames, live) > deadBytes(frames, noSlots)) return live;
+  const kept = Buffer.from(live);
+  for (const [slot, { lengthBytes }] of frames.entries())
+    if (lengthBytes > freedFrameBytesMax) setBit(kept, slot);
+  return kept;
+}
 
 /** Whether an earlier removal list already includes every unused block of a pack file. */
 function isCovered(listed: string | undefined, live: Buffer): boolean {

@@ -35,7 +35,7 @@ async function assertSound(scene: BackupScene, backup: NamedBackup): Promise<voi
   assert.ok(!damaged.includes(backup.name));
 }
 
-test("a damaged page hides no other damage from a verification", async () => {
+test("a verification goes on after a damaged page", async () => {
   const { scene, repository, packs, backUpAgain } = await beginWithTwoLeaves();
   for (const name of packs) scene.store.objects.get(name)!.bytes[50]! ^= 0xff;
   assert.equal((await verifyBackups(repository, 1, 0, scene.random)).damaged.length, 2);

@@ -135,8 +135,8 @@ export async function walkBackup(
 }
 
 /**
- * Marks a leaf page as used only after it was read and all its blocks are marked. Damaged pages are
- * reported last, because the next backup would reuse what a verification had left out.
+ * Marks a leaf page as used only after it was read and all its blocks are marked. It goes on past
+ * damaged pages and rejects at the end, so that a verification checks all blocks it can reach.
  */
 async function walkPages(
   repository: Repository,

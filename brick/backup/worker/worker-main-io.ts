@@ -13,6 +13,7 @@ import { grainBytes, MiB } from "../../sizes.ts";
 import { openStore } from "../store/open-store-io.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRunDone, VolumeToBackUp } from "./backup-worker.ts";
+import { withHeartbeat } from "./heartbeat.ts";
 import { LocalWorker } from "./local-worker.ts";
 import type { OnTrouble } from "./store-troubles.ts";
 import {
@@ -44,7 +45,8 @@ const brick = connect<BrickCalls, WorkerCalls>(process, {
   read: async (access, backup, ...range) => (await worker.open(access, backup)).read(...range),
   nextData: async (access, backup, grain) => (await worker.open(access, backup)).nextData(grain),
 });
-setInterval(() => void brick.alive.asEvent(), aliveEveryMs).unref();
+const sayAlive = (): void => void brick.alive.asEvent();
+setInterval(sayAlive, aliveEveryMs).unref();
 // An ordinary exit would wait for threads that hang in a dead mount.
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 // With PR_SET_PDEATHSIG, the kernel ends this process with the brick even if its thread is stuck.
@@ -110,7 +112,9 @@ function realWorker(cacheFolder: string, onTrouble: OnTrouble): LocalWorker {
   const openCache = (name: string) => {
     let cache = caches.get(name);
     if (cache === undefined) {
-      cache = openRealKv(join(cacheFolder, name), kvMemory);
+      cache = openRealKv(join(cacheFolder, name), kvMemory).then((kv) =>
+        withHeartbeat(kv, realClock, sayAlive),
+      );
       caches.set(name, cache);
       cache.catch(() => caches.delete(name));
     }

@@ -17,8 +17,8 @@ import {
 } from "./worker-calls.ts";
 
 const program = fileURLToPath(new URL("worker-main-io.ts", import.meta.url));
-/** The child's heap limit. Most of its memory is in Buffers, which lie outside the heap. */
-const heapMiB = 256;
+/** A prune needs about 40 MiB of heap for each TiB. The second flag keeps a small heap small. */
+const heapFlags = ["--max-old-space-size=4096", "--heap-growing-percent=30"];
 const idleMsMax = 2 * 60_000;
 /** Idle children are stopped early while there are more children than this. */
 const childrenUsual = 4;
@@ -171,7 +171,7 @@ export class WorkerProcess implements BackupWorker {
     const place = { address, endpoint };
     const started = fork(program, [this.#cacheFolder], {
       serialization: "advanced",
-      execArgv: ["--no-warnings", `--max-old-space-size=${heapMiB}`],
+      execArgv: ["--no-warnings", ...heapFlags],
       env: { ...process.env, UV_THREADPOOL_SIZE: String(fileThreads) },
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });

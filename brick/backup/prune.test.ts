@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { backUpVolume } from "./backup-run.ts";
+import { hasBit } from "./page.ts";
+import { liveBitsOf } from "./removal-list.ts";
+import { Repository } from "./repository.ts";
+import { removeBackup } from "./retention.ts";
+import { BackupScene, MemoryVolume } from "./testing/backup-scene.ts";
+
+test("a pack is listed once it is half unused, and its freed blocks stay listed", async () => {
+  const scene = new BackupScene();
+  const repository = await scene.create();
+  const [deps, volume] = [scene.deps(repository), new MemoryVolume(1)];
+  const grains = [...new Array(9).keys()];
+  for (const grain of grains) volume.writeRandom(grain);
+  const backUp = () => backUpVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
+  const listedCounts = async () => {
+    const texts = (await repository.removalLists()).flatMap(({ list }) =>
+      Object.values(list!.blocks),
+    );
+    return texts.map((text) => grains.filter((slot) => !hasBit(liveBitsOf(text), slot)).length);
+  };
+  // Like a worker, each prune begins without cached seek tables.
+  const pruneOnce = async () => scene.prunes(await Repository.open(scene.store, scene.seal), 1);
+  let last = await backUp();
+  for (const grain of grains.slice(0, 6)) {
+    volume.writeRandom(grain);
+    const { name } = last;
+    last = await backUp();
+    await removeBackup(repository, name);
+    await pruneOnce();
+  }
+  assert.deepEqual(await listedCounts(), [5]);
+  // That list expires, and a new one takes over.
+  scene.wallMs += 100 * 24 * 3_600_000;
+  await pruneOnce();
+  assert.deepEqual(await listedCounts(), [5]);
+});
