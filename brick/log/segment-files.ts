@@ -101,14 +101,16 @@ export class SegmentFiles {
     }
   }
 
-  /** Durably gives the segment an empty file, if its own has disappeared. */
-  async createIfLost(segment: number): Promise<void> {
+  /** Durably gives the segment an empty file, and returns true, if there is none to open. */
+  async createIfLost(segment: number): Promise<boolean> {
     try {
       await this.with(segment, async () => {});
+      return false;
     } catch (error) {
       if (!(error instanceof DiskError && error.code === "ENOENT")) throw error;
       await this.with(segment, (file) => file.sync(), { create: true });
       await this.#disk.syncFolder(logFolder);
+      return true;
     }
   }
 

@@ -106,7 +106,10 @@ export class StoppedLog {
 
   /** Replays the log from the checkpoint, as a normal start does. */
   async replayFrom({ boundary, epochs, closed }: KnownLog, sinks: ReplaySinks): Promise<LogRead> {
-    const open = this.segments.filter(({ number }) => !closed.has(number));
+    const open = this.segments.filter(
+      ({ number, sizeBytes }) =>
+        !closed.has(number) && (sizeBytes > 0 || number === boundary.segment),
+    );
     const segments = open.map((segment) => this.#source(segment, epochs.get(segment.number) ?? 1));
     const { clean, damage, end } = await this.#replay(boundary, segments, sinks);
     return { clean, damagedRanges: damage.length, lastSegment: end.segment };

@@ -28,7 +28,7 @@ export async function recycleSegments(
   { segments, files, indexSpace, superblock, copies }: RecycleDeps,
   coveredPosition: number,
 ): Promise<number> {
-  // A crash in the middle leaves all of these free, and with their space.
+  // A crash after step 1 frees these without truncating them, so their number is limited.
   const countMax = Math.ceil(keptFreeBytesMax / segments.table.segmentBytes);
   const found = segments.table.recyclable(coveredPosition).slice(0, countMax);
   if (found.length === 0) return 0;
@@ -50,9 +50,9 @@ export async function recycleSegments(
   for (const segment of found) {
     assert(segment.state === "closed", "a segment in use must not be overwritten");
     assert(segment.liveBytes === 0, "live chunks must not be overwritten");
-    await files.createIfLost(segment.number);
+    const isEmpty = await files.createIfLost(segment.number);
     await files.with(segment.number, async (file) => {
-      await file.write(0, [Buffer.alloc(batchAlignBytes)]);
+      if (!isEmpty) await file.write(0, [Buffer.alloc(batchAlignBytes)]);
       await file.sync();
       // A segment closed on a full disk, or at a torn tail, has a shorter file. Only the existing
       // part counts as preallocated, because a commit must never run into a full disk.

@@ -94,7 +94,7 @@ export class StoreUpkeep {
     return false;
   }
 
-  /** Frees segments that hold no live data, and returns their count. */
+  /** Frees some segments without live data, and returns their count. Repeat it until that is 0. */
   async recycle(): Promise<number> {
     if (this.#isRecycling) return 0;
     this.#isRecycling = true;

@@ -357,7 +357,7 @@ class LogAssembly {
   #bridge({ index, term }: Hole): void {
     this.#gap = false;
     this.isDamaged = true;
-    // This entry replaces all later ones, and the snapshot covers all earlier ones.
+    // The snapshot covers all before `index`, and older entries from there on were replaced.
     if (index <= this.#base.index) {
       this.#log = [];
       return;

@@ -134,7 +134,7 @@ export const longWorkMutants: readonly Mutant[] = [
       file: "brick/backup/used-places.ts",
       text: "(await read(entries))",
       instead: "(await repository.readPages(entries))",
-      scenario: "a damaged page hides no other damage from a verification",
+      scenario: "a verification goes on after a damaged page",
     },
     {
       name: "long work: a backup trusts the packs of a base that is not indexed",
@@ -240,8 +240,8 @@ export const longWorkMutants: readonly Mutant[] = [
     {
       name: "long work: recycling a lost file crashes the brick",
       file: "brick/store/recycle.ts",
-      text: "await files.createIfLost(segment.number);",
-      instead: "",
+      text: "await files.createIfLost(segment.number)",
+      instead: "false",
       scenario: "a segment whose file has disappeared is recycled and used again",
     },
   ]),
@@ -252,6 +252,48 @@ export const longWorkMutants: readonly Mutant[] = [
       text: "hasSpace(a) - hasSpace(b) || ",
       instead: "",
       scenario: "free segments that have their space are used before truncated ones",
+    },
+  ]),
+  ...inFile("brick/upkeep/walk/map-walk.test.ts", [
+    {
+      name: "long work: a page has no budget for versions",
+      file: "brick/upkeep/walk/map-walk.ts",
+      text: "replica.table.scannedBytes <= endBytes",
+      instead: "true",
+      scenario: "a page ends early once its job has read many more records, and none is left out",
+    },
+    {
+      name: "long work: a walk skips the rest of a shortened page",
+      file: "brick/upkeep/walk/map-walk.ts",
+      text: "next = { branch, grain, generation };",
+      instead: "",
+      scenario: "a page ends early once its job has read many more records, and none is left out",
+    },
+  ]),
+  ...inFile("brick/backup/prune.test.ts", [
+    {
+      name: "long work: every prune lists every partly used pack",
+      file: "brick/backup/prune.ts",
+      text: "keptOf(frames, live);",
+      instead: "live;",
+      scenario: "a pack is listed once it is half unused, and its freed blocks stay listed",
+    },
+    {
+      name: "long work: freed blocks leave the removal lists",
+      file: "brick/backup/prune.ts",
+      text: "lengthBytes > freedFrameBytesMax",
+      instead: "true",
+      scenario: "a pack is listed once it is half unused, and its freed blocks stay listed",
+    },
+  ]),
+  ...inFile("brick/backup/worker/heartbeat.test.ts", [
+    {
+      name: "long work: a worker is silent while it scans its cache",
+      file: "brick/backup/worker/heartbeat.ts",
+      text: "sayAlive();",
+      instead: "",
+      scenario:
+        "a worker says that it is alive during a slow scan of its cache, but not during a quick one",
     },
   ]),
 ];
