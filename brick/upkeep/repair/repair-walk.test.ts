@@ -159,3 +159,19 @@ test("a shard that waits for the coder is scanned again soon after a change", ()
   walk.noteChanges(1);
   assert(walk.isDue(retryMs));
 });
+
+test("the rescans of stuck shards take turns after all repairs, until the view changes", () => {
+  const scanned = (found: RepairTask | "stuck", atMs: number) => {
+    const walk = new RepairWalk();
+    walk.begin(0);
+    walk.noteShort(found);
+    walk.finish(atMs);
+    walk.noteCommittedShort(atMs);
+    return walk;
+  };
+  const [first, second] = [scanned("stuck", 1), scanned("stuck", 2)];
+  const repairing = scanned(taskWith(3), 3);
+  assert.ok(repairing.rank < first.rank && first.rank < second.rank);
+  second.noteView(7);
+  assert.ok(second.rank < repairing.rank);
+});

@@ -84,6 +84,7 @@ export class RepairWalk extends ShardWalk {
   noteView(view: number | undefined): void {
     const isWaiting = this.#stuck + this.deferred.count > 0;
     if (view !== this.#view && isWaiting) this.repeatBy(Number.NEGATIVE_INFINITY);
+    if (view !== this.#view && this.#stuck > 0) this.#setPass(this.livingMax);
     this.#view = view;
   }
 
@@ -133,7 +134,7 @@ export class RepairWalk extends ShardWalk {
     this.repeatBy(nowMs + retryMs);
     this.cleanGoal = "";
     this.#missed += 1;
-    this.#setPass(this.livingMax);
+    if (this.#stuck === 0) this.#setPass(this.livingMax);
   }
 
   /** Asks for another scan, while the last one stays valid. A stuck shard gets one anyway. */
@@ -205,6 +206,8 @@ export class RepairWalk extends ShardWalk {
       this.repeatBy(nowMs);
       return;
     }
+    // Stuck shards come last, and take turns. Their scans could keep all repairs from running.
+    if (this.#stuck > 0) this.rank = cleanRank + nowMs;
     if (this.left === 0) this.rank = cleanRank;
     else this.#rescanMs = Math.min(this.#rescanMs, nowMs + stuckRetryMs);
     this.repeatBy(Math.max(this.#rescanMs, nowMs + this.#backoffMs));

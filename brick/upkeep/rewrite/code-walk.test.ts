@@ -53,3 +53,14 @@ test("a scan that found too few bricks is repeated only after bricks or volumes 
   });
   assert.deepEqual(areDue, [false, true, true]);
 });
+
+test("a shard that was just counted waits for another's rewrites", () => {
+  const [rewriting, counted] = [true, false].map((hasTasks, at) => {
+    const walk = new CodeWalk(0, 0, 100, () => empty);
+    walk.begin(at);
+    walk.found.hasTasks = hasTasks;
+    walk.finish(at + 1);
+    return walk.rank;
+  });
+  assert.ok(rewriting! < counted!);
+});

@@ -83,8 +83,8 @@ export class CodeWalk extends ShardWalk {
     const wasRewriting = this.isRewriting;
     this.isRewriting = !wasRewriting && hasTasks;
     this.#keepsColdOp = (wasRewriting || hasTasks) && !hasFailed;
-    // The other shards go first, and scans before all rewrites, so that the counts are complete.
-    this.rank = this.isRewriting ? nowMs : 0;
+    // The count after a rewrite goes first. All else takes turns, so no rewrite starves.
+    this.rank = wasRewriting ? 0 : nowMs;
     if (!wasRewriting) this.counted = counts;
     if (!this.isRewriting && !hasFailed && !isBlocked)
       this.metRequests = codeGoal(this.#stateAtBegin).coldAtMs;
