@@ -2,7 +2,7 @@ import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { liveGeneration } from "../../cluster/branches.ts";
 import type { TableEntry } from "../table/cached-records.ts";
-import { recordGeneration } from "../table/grain.ts";
+import { type Grain, recordGeneration } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 import type { ReplacedRecord, Replica } from "./replica-state.ts";
 
@@ -38,14 +38,14 @@ export function recordsOfGrain(
  * Whether a chunk that this record named when it was read has since left the grain for good. Its
  * holders may then lack it, and that is no damage.
  */
-export function isReleased(
-  replica: Replica,
-  { branch, grain }: Pick<GrainKey, "branch" | "grain">,
-  owner: Owner,
-): boolean {
+export function isReleased(replica: Replica, key: GrainKey, owner: Owner): boolean {
   if (owner === noOwner || replica.role.is !== "primary") return false;
-  return recordsOfGrain(replica, ownBranch(branch), grain).every(({ value }) =>
-    value.extents.every((extent) => extent.owner !== owner),
+  const namesIt = (record?: Grain) => record?.extents.some((extent) => extent.owner === owner);
+  // Reading a journal's thousands of versions for each missing chunk would outlast the lease.
+  if (namesIt(replica.table.get("base", replica.shard, replica.metadata.incarnation, key)))
+    return false;
+  return !recordsOfGrain(replica, ownBranch(key.branch), key.grain).some(({ value }) =>
+    namesIt(value),
   );
 }
 

@@ -9,6 +9,7 @@ import { isReleased } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import { hasChunk, isMarkedLost } from "../../map/table/grain.ts";
+import type { GrainKey } from "../../map/table/map-table-keys.ts";
 import { formKeyOf, type HeldChunk } from "../../map/table/stored-parts.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -194,19 +195,20 @@ export class LossCheck {
     const { platform, calls } = this.#deps;
     const state = this.#deps.state();
     const found = walk.found!;
-    const chunks: (HeldChunk & { at: LostGrain })[] = [];
-    for (const { branch, grain, value } of entries) {
+    const chunks: (HeldChunk & { at: LostGrain; record: GrainKey })[] = [];
+    for (const record of entries) {
+      const { branch, grain, value } = record;
       if (this.#branches.copiesOf(state, branch) === null) continue;
       const at = { branch: ownBranch(branch), grain, changedIn: value.generation };
       for (const { key, owner, holders, dataFragments } of value.extents.filter(hasChunk)) {
-        chunks.push({ key: Buffer.from(key), owner, holders, dataFragments, at });
+        chunks.push({ key: Buffer.from(key), owner, holders, dataFragments, at, record });
       }
     }
     const { missing, isCertain } = await findMissing(calls, state, chunks);
     if (!mayGoOn()) return false;
-    const lost = missing.filter(({ at, owner }) => !isReleased(replica, at, owner));
+    const lost = missing.filter(({ record, owner }) => !isReleased(replica, record, owner));
     if (lost.length === 0) return true;
-    if (isCertain) for (const { at, ...chunk } of lost) noteLost(found, chunk, at);
+    if (isCertain) for (const { at, record: _, ...chunk } of lost) noteLost(found, chunk, at);
     else found.resumeAtMs = platform.clock.nowMs() + recheckMs;
     return isCertain;
   }
