@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { GiB } from "../sizes.ts";
 import { backUpVolume } from "./backup-run.ts";
+import { fanOut } from "./digest.ts";
 import { hasBit } from "./page.ts";
 import { liveBitsOf } from "./removal-list.ts";
 import { Repository } from "./repository.ts";
@@ -35,4 +37,20 @@ test("a pack is listed once it is half unused, and its freed blocks stay listed"
   scene.wallMs += 100 * 24 * 3_600_000;
   await pruneOnce();
   assert.deepEqual(await listedCounts(), [5]);
+});
+
+test("an unused page is listed although most of its pack is in use", async () => {
+  const scene = new BackupScene();
+  const repository = await scene.create();
+  const [deps, volume] = [scene.deps(repository), new MemoryVolume(1, GiB)];
+  for (let leaf = 0; leaf < 16; leaf += 1)
+    for (const at of [0, 1]) volume.writeRandom(leaf * fanOut + at);
+  const backUp = () => backUpVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
+  const { name } = await backUp();
+  volume.writeRandom(0);
+  await backUp();
+  await removeBackup(repository, name);
+  await scene.prunes(repository, 1);
+  const lists = await repository.removalLists();
+  assert.equal(lists.flatMap(({ list }) => Object.keys(list!.pages)).length, 1);
 });

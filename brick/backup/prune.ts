@@ -26,7 +26,7 @@ import { findUsage, type UsedPlaces } from "./used-places.ts";
  * Garbage collection of a repository. Any number of clusters may back up and prune concurrently,
  * without locks, so unused data is freed in two steps, at least a day apart:
  *
- * 1. A prune writes a removal list of the locations that no backup uses.
+ * 1. A prune writes a removal list of locations that no backup uses, and that are worth freeing.
  * 2. A later prune frees the locations on that list that are still unused.
  *
  * A backup run reads all lists right before it publishes, and uploads again any of its blocks that
@@ -135,17 +135,17 @@ async function unfinishedRuns(repository: Repository): Promise<(BackupRecord | n
 }
 
 async function dropAbandoned(repository: Repository, nowMs: number): Promise<void> {
-  const abandoned: string[] = [];
+  const abandoned = new Set<string>();
   for await (const { name, storedMs } of repository.objects.list(unfinishedFolder)) {
-    if (nowMs - storedMs >= unfinishedMsMax) abandoned.push(name);
+    if (nowMs - storedMs >= unfinishedMsMax) abandoned.add(name);
   }
-  await repository.objects.remove(abandoned);
+  await repository.objects.remove([...abandoned]);
 }
 
 // Step 1: list the unused locations.
 
 /**
- * Writes a list of the unused locations in packs that were stored by `storedByMs`. Returns the
+ * Writes a list of unused locations in packs that were stored by `storedByMs`. Returns the
  * list, if there are any, and how many bytes it schedules for removal.
  */
 async function listUnused(
@@ -162,11 +162,12 @@ async function listUnused(
   };
   let laterBytes = 0;
   for (const folder of folders) {
-    const packs: { pack: string; sizeBytes: number }[] = [];
+    // A hostile store may repeat a name without end.
+    const packs = new Map<string, number>();
     for await (const { name, sizeBytes, storedMs } of repository.objects.list(`${folder}/`)) {
-      if (storedMs <= storedByMs) packs.push({ pack: name.slice(folder.length + 1), sizeBytes });
+      if (storedMs <= storedByMs) packs.set(name.slice(folder.length + 1), sizeBytes);
     }
-    await inParallel(packs, async ({ pack, sizeBytes }) => {
+    await inParallel([...packs], async ([pack, sizeBytes]) => {
       const live = used[folder].get(pack) ?? noSlots;
       const isListed = (bits: Buffer) =>
         others.some((earlier) => isCovered(earlier.list[folder][pack], bits));
@@ -177,7 +178,8 @@ async function listUnused(
       const frames = isEmpty ? [] : await repository[folder].frames(pack);
       // Leave a damaged pack alone: verification reports the backups that need it.
       if (frames === null) return;
-      const kept = isEmpty ? live : keptOf(frames, live);
+      // Every unused page is listed, or a cache would still trust it when its blocks are gone.
+      const kept = isEmpty || folder === "pages" ? live : keptOf(frames, live);
       if (isListed(kept) || (!isEmpty && frames.every((_, slot) => hasBit(kept, slot)))) return;
       list[folder][pack] = liveBitsText(kept);
       laterBytes += isEmpty ? sizeBytes : deadBytes(frames, kept);

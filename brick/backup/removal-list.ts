@@ -6,7 +6,7 @@ import type { PackFolder } from "./pack-writer.ts";
 import { decodePlace, hasBit } from "./page.ts";
 
 /**
- * Data is never deleted from a repository immediately. An immutable removal list first names the
+ * Data is never deleted from a repository immediately. An immutable removal list first names
  * locations that no backup uses. They are freed a day later at the earliest, and no new backup may
  * use them until long after that. So backups and prunes need no locks between clusters (prune.ts).
  */
@@ -15,7 +15,7 @@ export const removalsFolder = "removals/";
 /** Once a prune has freed the data on a removal list, it stores a marker for the list here. */
 export const freedFolder = "freed/";
 
-/** Maps each pack file with unused blocks to a base64 bitmap of its used ones ("" if none). */
+/** Maps each pack file with slots to free to a base64 bitmap of those that stay ("" if none). */
 const packs = z.record(z.string(), z.string());
 const listSchema = z.object({
   version: z.literal(formatVersions["removal list"]),

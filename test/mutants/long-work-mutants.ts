@@ -296,4 +296,47 @@ export const longWorkMutants: readonly Mutant[] = [
         "a worker says that it is alive during a slow scan of its cache, but not during a quick one",
     },
   ]),
+  ...inFile("brick/map/replica/grain-records.test.ts", [
+    {
+      name: "long work: each missing chunk has all versions read",
+      file: "brick/map/replica/grain-records.ts",
+      text: 'replica.table.get("base", replica.shard, replica.metadata.incarnation, key)',
+      instead: "undefined",
+      scenario: "other versions of a grain are searched for a chunk only if its record has changed",
+    },
+  ]),
+  ...inFile("brick/upkeep/repair/repair-walk.test.ts", [
+    {
+      name: "long work: stuck shards starve repair",
+      file: "brick/upkeep/repair/repair-walk.ts",
+      text: "cleanRank + nowMs",
+      instead: "-1",
+      scenario: "the rescans of stuck shards take turns after all repairs, until the view changes",
+    },
+    {
+      name: "long work: writes to a stuck shard starve repair",
+      file: "brick/upkeep/repair/repair-walk.ts",
+      text: "if (this.#stuck === 0) this.#setPass",
+      instead: "this.#setPass",
+      scenario: "the rescans of stuck shards take turns after all repairs, until the view changes",
+    },
+  ]),
+  ...inFile("brick/upkeep/rewrite/code-walk.test.ts", [
+    {
+      name: "long work: recounts starve the coder's rewrites",
+      file: "brick/upkeep/rewrite/code-walk.ts",
+      text: "wasRewriting ? 0 : nowMs",
+      instead: "this.isRewriting ? nowMs : 0",
+      scenario: "a shard that was just counted waits for another's rewrites",
+    },
+  ]),
+  ...inFile("brick/backup/prune.test.ts", [
+    {
+      name: "long work: unused pages stay in caches",
+      file: "brick/backup/prune.ts",
+      text: ' || folder === "pages"',
+      instead: "",
+      scenario: "an unused page is listed although most of its pack is in use",
+    },
+  ]),
 ];

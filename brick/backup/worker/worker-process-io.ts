@@ -3,7 +3,9 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { BirpcReturn } from "birpc";
 import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
+import { machineMemoryBytes } from "../../memory/machine-memory-io.ts";
 import type { Log } from "../../platform/log-levels.ts";
+import { MiB } from "../../sizes.ts";
 import { inParallelRuns } from "../pack-reader.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRun, BackupRunDone, BackupWorker } from "./backup-worker.ts";
@@ -17,8 +19,10 @@ import {
 } from "./worker-calls.ts";
 
 const program = fileURLToPath(new URL("worker-main-io.ts", import.meta.url));
-/** A prune needs about 40 MiB of heap for each TiB. The second flag keeps a small heap small. */
-const heapFlags = ["--max-old-space-size=4096", "--heap-growing-percent=30"];
+/** A prune needs about 40 MiB of heap for each TiB. A flooding store must not get all memory. */
+const heapMiB = Math.max(256, Math.min(4096, Math.floor(machineMemoryBytes() / 8 / MiB)));
+/** By default, V8 lets garbage grow with the limit. */
+const heapFlags = [`--max-old-space-size=${heapMiB}`, "--heap-growing-percent=30"];
 const idleMsMax = 2 * 60_000;
 /** Idle children are stopped early while there are more children than this. */
 const childrenUsual = 4;

@@ -1,8 +1,9 @@
 import { BlockList } from "node:net";
-import { networkInterfaces, totalmem } from "node:os";
+import { networkInterfaces } from "node:os";
 import { z } from "zod";
 import { deviceClasses } from "../../../brick/cluster/brick-reports.ts";
 import { canonicalName, iscsiNameBytesMax } from "../../../brick/logical-unit/iscsi-name.ts";
+import { machineMemoryBytes } from "../../../brick/memory/machine-memory-io.ts";
 import {
   memoryBytesMax,
   memoryBytesMin,
@@ -248,8 +249,7 @@ const memorySchema = sizeSchema
 /** Parses `--memory`. Its default depends on the machine or container, and on the capacity. */
 export function memoryOption(given: string | undefined, capacityBytes: () => number): number {
   if (given !== undefined) return parseOption("--memory", given, memorySchema);
-  const machineBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
-  return memoryBytesOn(machineBytes, capacityBytes());
+  return memoryBytesOn(machineMemoryBytes(), capacityBytes());
 }
 
 /** The most bricks that `endisk up` runs on one machine. */

@@ -1,5 +1,5 @@
-import { totalmem } from "node:os";
 import { join } from "node:path";
+import { machineMemoryBytes } from "../../../brick/memory/machine-memory-io.ts";
 import { realPathOf } from "../../linux/disks-io.ts";
 import { mountPointsIn } from "../../linux/mounts.ts";
 import { namesAt, textAt } from "../../linux/optional-files-io.ts";
@@ -25,7 +25,7 @@ export async function examineMachine(folders: readonly string[]): Promise<Findin
     processor,
     // A library that needs a newer processor would kill this process.
     libraryFault: lackOf(processor) === null ? await libraryFault() : null,
-    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+    memoryBytes: machineMemoryBytes(),
     openFilesMax: openFilesMax(),
     isClockSynchronized: await isClockSynchronized(),
     hasHugePages: !textAt(hugePagesPath).includes("[never]"),
