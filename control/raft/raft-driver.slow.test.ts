@@ -250,6 +250,11 @@ test("a brick whose log, snapshot or vote was damaged recovers from its peers", 
       for (let flip = 0; flip < 3 && file.sizeBytes > 0; flip += 1) {
         file.flipBit(world.prng.between(0, 8 * file.sizeBytes - 1));
       }
+      // Random flips seldom hit an entry after the snapshot, so the last round also aims at one.
+      for (const log of paths.map((path) => machine.disk.file(path)!)) {
+        const at = log.read(0, log.sizeBytes).indexOf("2.35");
+        if (at >= 0) log.flipBit(8 * at);
+      }
       await world.runFor(3000);
       await world.complete(victim.start());
       const status = victim.node.status();
