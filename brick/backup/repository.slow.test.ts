@@ -274,6 +274,20 @@ test("a prune keeps blocks that a backup shares with a damaged unfinished backup
   assert.deepEqual(damaged, []);
 });
 
+test("a prune refuses a damaged page, even if an unfinished backup has led to it first", async () => {
+  const { scene, repository, deps, volume, snapshot } = await beginScene();
+  const about = scene.about(volume);
+  const { record } = await backUpVolume(deps, about, snapshot.since(null), null);
+  await repository.objects.put(unfinishedName(about.snapshot.id, volume.uuid), [
+    encodeBackup(record),
+  ]);
+  const pack = `pages/${record.top.place.slice(0, 24)}`;
+  const { bytes } = (await repository.objects.get(pack))!;
+  bytes[50]! ^= 1;
+  await repository.objects.put(pack, [bytes]);
+  await assert.rejects(scene.prunes(repository, 1), /is damaged or gone/);
+});
+
 test("a restore continues past a damaged block and reports its range", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();

@@ -151,7 +151,7 @@ export const backupMutants: readonly Mutant[] = [
       file: "brick/backup/used-places.ts",
       text: 'if (!isZero(entry) && !used.has("pages", entry.place)) news.push(entry);',
       instead: 'if (!isZero(entry) && used.add("pages", entry.place)) news.push(entry);',
-      scenario: "a prune keeps blocks that a backup shares with a damaged unfinished backup",
+      scenario: "a prune refuses a damaged page, even if an unfinished backup has led to it first",
     },
     {
       name: "the last backup of a volume goes with the others",

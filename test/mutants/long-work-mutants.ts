@@ -339,4 +339,13 @@ export const longWorkMutants: readonly Mutant[] = [
       scenario: "an unused page is listed although most of its pack is in use",
     },
   ]),
+  ...inFile("brick/backup/repository.slow.test.ts", [
+    {
+      name: "long work: a damaged page counts as walked",
+      file: "brick/backup/used-places.ts",
+      text: "!damaged.has(entry)",
+      instead: "true",
+      scenario: "a prune refuses a damaged page, even if an unfinished backup has led to it first",
+    },
+  ]),
 ];
