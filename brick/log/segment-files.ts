@@ -93,6 +93,10 @@ export class SegmentFiles {
     else this.#withSlots.delete(segment);
     await this.#disk.syncFolder(logFolder);
     this.endWriting(segment);
+    await this.#closeIdle(segment);
+  }
+
+  async #closeIdle(segment: number): Promise<void> {
     for (const uncached of [false, true]) {
       const open = this.#open.get(handleOf(segment, uncached));
       if (open?.users === 0) this.#close(open);
@@ -104,10 +108,12 @@ export class SegmentFiles {
   /** Durably gives the segment an empty file, and returns true, if there is none to open. */
   async createIfLost(segment: number): Promise<boolean> {
     try {
-      await this.with(segment, async () => {});
+      // A handle that is open already would also reach a file that has been deleted.
+      await (await this.#disk.open(segmentPath(segment, this.hasSlots(segment)))).close();
       return false;
     } catch (error) {
       if (!(error instanceof DiskError && error.code === "ENOENT")) throw error;
+      await this.#closeIdle(segment);
       await this.with(segment, (file) => file.sync(), { create: true });
       await this.#disk.syncFolder(logFolder);
       return true;

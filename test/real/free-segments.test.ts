@@ -95,3 +95,13 @@ test("a segment whose file has disappeared is recycled and used again", async (t
   await assertKeepsNewData(store, folder, 12);
   assert.equal(statSync(join(folder, segmentPath(1))).size, MiB);
 });
+
+test("a file that is deleted while it is open gets no new data after its recycling", async (t) => {
+  const folder = newFolder(t);
+  const { store } = await open(folder);
+  const keys = await write(store, 3);
+  for (const key of keys) await store.chunks.read(key);
+  rmSync(join(folder, segmentPath(1)));
+  await drop(store, keys);
+  await assertKeepsNewData(store, folder, 12);
+});
