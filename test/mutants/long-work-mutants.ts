@@ -244,6 +244,13 @@ export const longWorkMutants: readonly Mutant[] = [
       instead: "false",
       scenario: "a segment whose file has disappeared is recycled and used again",
     },
+    {
+      name: "long work: a deleted file is reused through its open handle",
+      file: "brick/log/segment-files.ts",
+      text: "throw error;\n      await this.#closeIdle(segment);",
+      instead: "throw error;",
+      scenario: "a file that is deleted while it is open gets no new data after its recycling",
+    },
   ]),
   ...inFile("brick/log/segment-table.test.ts", [
     {
@@ -346,6 +353,15 @@ export const longWorkMutants: readonly Mutant[] = [
       text: "!damaged.has(entry)",
       instead: "true",
       scenario: "a prune refuses a damaged page, even if an unfinished backup has led to it first",
+    },
+  ]),
+  ...inFile("test/sim/mirrors/copies.test.ts", [
+    {
+      name: "long work: an adopted volume is rolled back to its earlier membership",
+      file: "control/state/mirrors/mirror-commands.ts",
+      text: "adoption ?? recovery",
+      instead: 'snapshotById(state, adoption ?? "")?.id ?? recovery',
+      scenario: "a volume that leaves and is adopted again during one resync keeps its own data",
     },
   ]),
 ];

@@ -266,9 +266,9 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
     },
     {
       name: "mirror upkeep: an adopted volume stays half overwritten",
-      file: "control/state/mirrors/mirror-copies.ts",
-      text: "after = withRollback(after, volume, own);",
-      instead: "continue;",
+      file: "control/state/mirrors/mirror-commands.ts",
+      text: "adoption ?? recovery",
+      instead: "recovery",
       scenario: "no half of a copy is left, however its mirroring ends",
     },
     {

@@ -392,20 +392,21 @@ function deleteMirror(state: ClusterState, { id, isReleased }: CommandOf<"delete
 }
 
 /**
- * Rolls the members back to the recovery snapshot if a resync has left them inconsistent. At a
- * secondary they get new attachments, so that records which are still queued cannot land.
+ * Rolls the members back to the recovery snapshot if a resync has left them inconsistent, and
+ * adopted ones to their own data. At a secondary they get new attachments, so that records which
+ * are still queued cannot land.
  */
 export function withRecovered(
   state: ClusterState,
   { recovery, role }: MirrorRecord,
   members: readonly MirrorMember[],
 ): ClusterState {
-  const volumes = snapshotById(state, recovery ?? "")?.volumes ?? {};
-  return members.reduce((before, { uuid }) => {
+  return members.reduce((before, { uuid, adoption }) => {
     const holder = role === "secondary" ? before.attachments[uuid] : undefined;
     const fenced = holder === undefined ? before : withAttachments(before, [uuid], holder);
     const uncut = withoutPendingSnapshots(fenced, uuid);
-    const past = volumes[uuid];
+    // The recovery snapshot may have an adopted volume from an earlier membership, with older data.
+    const past = snapshotById(state, adoption ?? recovery ?? "")?.volumes[uuid];
     return past === undefined ? uncut : withRollback(uncut, volumeByUuid(uncut, uuid)!, past);
   }, state);
 }

@@ -13,7 +13,6 @@ import {
 } from "../../../brick/cluster/records/mirrors.ts";
 import { isOfferOpen } from "../../../brick/cluster/records/sites.ts";
 import { isTransferName } from "../../../brick/cluster/transfer-names.ts";
-import { withRollback } from "../snapshots/clone-commands.ts";
 import { snapshotsOf } from "../snapshots/snapshot-commands.ts";
 import { lossPrefix } from "../values.ts";
 import { deletionCommands } from "../volumes/deletion-commands.ts";
@@ -142,7 +141,7 @@ export function unfinishedCopies({ role, members }: MirrorRecord): MirrorMember[
 
 /**
  * Deletes the unfinished copies that have left the mirror since it was `before`. They can be
- * undeleted for `keepMs`, and are marked as incomplete. An adopted volume gets its own data back.
+ * undeleted for `keepMs`, and are marked as incomplete. Adopted volumes stay (`withRecovered`).
  */
 export function withoutUnfinishedCopies(
   state: ClusterState,
@@ -151,20 +150,14 @@ export function withoutUnfinishedCopies(
 ): ClusterState {
   let after = state;
   for (const { uuid, adoption } of unfinishedCopies(before)) {
-    if (mirrorOf(state, uuid) !== undefined) continue;
-    const volume = volumeByUuid(after, uuid)!;
-    if (adoption === undefined) {
-      const marked = withVolume(after, { ...volume, isIncomplete: true });
-      // Without `keepSnapshots`, those of the mirror would be in the way. They are never kept.
-      const deletion = { uuid, keepMs, sessions: [], keepSnapshots: keepMs === 0 };
-      after = deletionCommands.deleteVolume.apply(marked, {
-        type: "deleteVolume",
-        ...deletion,
-      }).state;
-    } else {
-      const own = snapshotById(after, adoption)?.volumes[uuid];
-      if (own !== undefined) after = withRollback(after, volume, own);
-    }
+    if (mirrorOf(state, uuid) !== undefined || adoption !== undefined) continue;
+    const marked = withVolume(after, { ...volumeByUuid(after, uuid)!, isIncomplete: true });
+    // Without `keepSnapshots`, those of the mirror would be in the way. They are never kept.
+    const deletion = { uuid, keepMs, sessions: [], keepSnapshots: keepMs === 0 };
+    after = deletionCommands.deleteVolume.apply(marked, {
+      type: "deleteVolume",
+      ...deletion,
+    }).state;
   }
   const mirror = after.mirrors[before.id];
   if (mirror === undefined || after === state) return after;

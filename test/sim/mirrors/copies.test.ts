@@ -160,6 +160,25 @@ test("no half of a copy is left, however its mirroring ends", async () => {
   }
 });
 
+test("a volume that leaves and is adopted again during one resync keeps its own data", async () => {
+  const scene = await MirrorScene.begin("async", {}, small);
+  const { bern, oslo } = scene;
+  const looks = scene.holdBack(bern, ({ type }) => type === sessionMessage.look);
+  await scene.good("write", 0);
+  await scene.until(() => looks.count() > 0);
+  await scene.set({ remove: ["log"] });
+  await scene.until(() => scene.record(oslo)!.members.length === 1);
+  await oslo.write("log", 0, Buffer.alloc(4 * KiB, 9));
+  await oslo.call(offer, { name: "bern", volumes: ["log"] });
+  // So the next resync does not begin, and keeps no snapshot of the adopted volume.
+  scene.holdBack(bern, ({ type }) => type === sessionMessage.begin);
+  await scene.set({ add: ["log"] });
+  await scene.until(() => scene.record(oslo)!.members.length === 2);
+  scene.dials.isCut = true;
+  await oslo.call(remove, { name, force: true });
+  assert.equal((await oslo.read("log", 0, 4 * KiB))[0], 9);
+});
+
 test("a mirror adopts offered copies, sends only what differs, and keeps what they had", async () => {
   const scene = await MirrorScene.begin("async");
   const { bern, oslo } = scene;
