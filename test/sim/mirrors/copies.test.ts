@@ -171,7 +171,12 @@ test("a volume that leaves and is adopted again during one resync keeps its own 
   await oslo.write("log", 0, Buffer.alloc(4 * KiB, 9));
   await oslo.call(offer, { name: "bern", volumes: ["log"] });
   // So the next resync does not begin, and keeps no snapshot of the adopted volume.
-  scene.holdBack(bern, ({ type }) => type === sessionMessage.begin);
+  const fault = { code: "not_now", message: "held back" } as const;
+  for (const { control } of oslo.awake) {
+    const submit = control.submit.bind(control);
+    control.submit = async (...args) =>
+      args[0].type === "beginResync" ? { ok: false, fault } : submit(...args);
+  }
   await scene.set({ add: ["log"] });
   await scene.until(() => scene.record(oslo)!.members.length === 2);
   scene.dials.isCut = true;
