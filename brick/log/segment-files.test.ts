@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Disk, DiskFile } from "../platform/platform.ts";
+import { type Disk, DiskError, type DiskFile } from "../platform/platform.ts";
 import { KiB } from "../sizes.ts";
 import { SegmentFiles } from "./segment-files.ts";
 
@@ -17,9 +17,9 @@ function watchedDisk(): { disk: Disk; seen: string[] } {
     const close = async () => void seen.push(`close ${handle}`);
     // A file opened for direct I/O has no synchronous read, since every read waits for the disk.
     const readNow = uncached ? undefined : () => Buffer.alloc(0);
-    return { read, readNow, close } as unknown as DiskFile;
+    return { read, readNow, close, sync: async () => {} } as unknown as DiskFile;
   };
-  return { disk: { open } as unknown as Disk, seen };
+  return { disk: { open, syncFolder: async () => {} } as unknown as Disk, seen };
 }
 
 test("a file in use is never open both cached and uncached", async () => {
@@ -97,4 +97,18 @@ test("a segment being written with direct I/O is not read through the page cache
     assert.equal(files.readNow(1, 0, 1), null);
   });
   assert.notEqual(files.readNow(1, 0, 1), null);
+});
+
+test("a late reader of a deleted file keeps its handle, and shares it with no writer", async () => {
+  const { disk, seen } = watchedDisk();
+  const files = new SegmentFiles(disk);
+  const { open } = disk;
+  await files.with(1, async (deleted) => {
+    disk.open = (path, options) =>
+      options?.create ? open(path, options) : Promise.reject(new DiskError("ENOENT", path));
+    assert.ok(await files.createIfLost(1));
+    assert.notEqual(await files.with(1, async (file) => file), deleted);
+    assert.deepEqual(seen.splice(0), ["open 1 through the cache", "open 1 through the cache"]);
+  });
+  assert.deepEqual(seen, ["close 1 through the cache"]);
 });

@@ -30,6 +30,8 @@ interface OpenFile {
   /** The opened file, or null while it is being opened. */
   opened: DiskFile | null;
   users: number;
+  /** The handle takes no new users, and the last one closes it. */
+  isClosing: boolean;
   /** A logical timestamp of the file's last use, for LRU eviction. */
   usedAt: number;
 }
@@ -93,10 +95,6 @@ export class SegmentFiles {
     else this.#withSlots.delete(segment);
     await this.#disk.syncFolder(logFolder);
     this.endWriting(segment);
-    await this.#closeIdle(segment);
-  }
-
-  async #closeIdle(segment: number): Promise<void> {
     for (const uncached of [false, true]) {
       const open = this.#open.get(handleOf(segment, uncached));
       if (open?.users === 0) this.#close(open);
@@ -113,7 +111,10 @@ export class SegmentFiles {
       return false;
     } catch (error) {
       if (!(error instanceof DiskError && error.code === "ENOENT")) throw error;
-      await this.#closeIdle(segment);
+      for (const uncached of [false, true]) {
+        const open = this.#open.get(handleOf(segment, uncached));
+        if (open !== undefined) this.#close(open);
+      }
       await this.with(segment, (file) => file.sync(), { create: true });
       await this.#disk.syncFolder(logFolder);
       return true;
@@ -142,6 +143,7 @@ export class SegmentFiles {
       return await action(open.opened ?? (await open.file));
     } finally {
       open.users -= 1;
+      if (open.isClosing) closeIfUnused(open);
     }
   }
 
@@ -185,6 +187,7 @@ export class SegmentFiles {
       file,
       opened: null,
       users: 0,
+      isClosing: false,
       usedAt: this.#useCount,
     };
     const handle = handleOf(segment, uncached);
@@ -233,10 +236,10 @@ export class SegmentFiles {
     if (oldest !== null) this.#close(oldest);
   }
 
-  #close({ segment, uncached, file }: OpenFile): void {
-    this.#open.delete(handleOf(segment, uncached));
-    // Ignore errors on close, because all data that matters has already been synced.
-    file.then((opened) => opened.close()).catch(() => {});
+  #close(open: OpenFile): void {
+    this.#open.delete(handleOf(open.segment, open.uncached));
+    open.isClosing = true;
+    closeIfUnused(open);
   }
 
   async closeAll(): Promise<void> {
@@ -246,6 +249,11 @@ export class SegmentFiles {
       await (await open.file).close();
     }
   }
+}
+
+function closeIfUnused({ file, users }: OpenFile): void {
+  // Ignore errors on close, because all data that matters has already been synced.
+  if (users === 0) file.then((opened) => opened.close()).catch(() => {});
 }
 
 /** A key for a segment's file in one mode: cached or direct. */

@@ -247,8 +247,8 @@ export const longWorkMutants: readonly Mutant[] = [
     {
       name: "long work: a deleted file is reused through its open handle",
       file: "brick/log/segment-files.ts",
-      text: "throw error;\n      await this.#closeIdle(segment);",
-      instead: "throw error;",
+      text: "if (open !== undefined) this.#close(open);",
+      instead: "",
       scenario: "a file that is deleted while it is open gets no new data after its recycling",
     },
   ]),
@@ -362,6 +362,15 @@ export const longWorkMutants: readonly Mutant[] = [
       text: "adoption ?? recovery",
       instead: 'snapshotById(state, adoption ?? "")?.id ?? recovery',
       scenario: "a volume that leaves and is adopted again during one resync keeps its own data",
+    },
+  ]),
+  ...inFile("brick/log/segment-files.test.ts", [
+    {
+      name: "long work: a late reader keeps a deleted file in use",
+      file: "brick/log/segment-files.ts",
+      text: "if (open !== undefined) this.#close(open);",
+      instead: "if (open?.users === 0) this.#close(open);",
+      scenario: "a late reader of a deleted file keeps its handle, and shares it with no writer",
     },
   ]),
 ];
