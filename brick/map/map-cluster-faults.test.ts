@@ -142,3 +142,47 @@ test("an idle shard resends an entry whose messages were lost", async () => {
   await writeAll(cluster, expected, 0, 1, 2000);
   await verify(cluster, expected);
 });
+
+/** Leaves only the primary up, whose disk has lost two flushed writes. They end at `lastOp`. */
+async function losingLastWrites() {
+  const { cluster, expected } = await begin(41);
+  const loseLaterWrites = cluster.world.machine(1).disk.image();
+  await writeAll(cluster, expected, 0, 2, 2000);
+  const { lastOp } = replicaOf(cluster, 2).metadata;
+  for (const brick of [1, 2, 3]) cluster.crash(brick);
+  loseLaterWrites();
+  await cluster.start(1);
+  return { cluster, expected, lastOp };
+}
+
+test("a fork without a commit yields to the replica that has the lost entries", async () => {
+  const { cluster, expected, lastOp } = await losingLastWrites();
+  // The stand-in is down, so the primary's new entries reuse the lost ops and stay pending.
+  cluster.view({ primary: 1, members: [1], candidates: [3], chain: [cluster.shard] });
+  for (const epoch of [6, 7]) await assert.rejects(cluster.fence(epoch));
+  assert.ok(replicaOf(cluster, 1).metadata.lastOp >= lastOp);
+
+  await cluster.start(2);
+  const chain = [...cluster.shard.chain, cluster.shard];
+  cluster.view({ primary: 1, members: [1], candidates: [2], chain });
+  await cluster.world.runUntil(() => replicaOf(cluster, 1).metadata.damaged);
+  assert.equal(await cluster.recover([1, 2], true), 2);
+  await cluster.complete(1);
+  await cluster.fence(8);
+  await verify(cluster, expected);
+  cluster.crash(2);
+  cluster.view({ primary: 1, members: [1], chain: [] });
+  await verify(cluster, expected);
+});
+
+test("a replica that has discarded its fork recovers no empty shard", async () => {
+  const { cluster } = await losingLastWrites();
+  cluster.view({ primary: 1, members: [1], chain: [cluster.shard] });
+  await cluster.fence(6);
+  await cluster.start(2);
+  const chain = [...cluster.shard.chain, cluster.shard];
+  cluster.view({ primary: 1, members: [1], candidates: [2], chain });
+  await cluster.world.runUntil(() => replicaOf(cluster, 2).metadata.commitOp === 0);
+  cluster.crash(1);
+  await assert.rejects(cluster.recover([2], true), /has taken part in a view/);
+});

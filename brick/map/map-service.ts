@@ -310,6 +310,11 @@ export class MapService {
       soon: (action) => clock.soon(action),
       wakeAfter: (shard, delayMs) => this.#wakeAfter(shard, delayMs),
       rejoin: (replica) => this.#rejoin(replica),
+      discardsFork: ({ shard, metadata }, forkOp) => {
+        const lost = `${metadata.commitOp - forkOp} changes that this brick had committed`;
+        const cause = "another brick's disk may have lost flushed writes";
+        this.#platform.log(`map: shard ${shard} has gone on without ${lost}; ${cause}`, "error");
+      },
     };
   }
 

@@ -268,6 +268,7 @@ const stoppedEffects: ReplicaEffects = {
   soon: refuse,
   wakeAfter: refuse,
   rejoin: refuse,
+  discardsFork: refuse,
   stages: refuse,
   replaced: () => {},
   committed: () => {},

@@ -14,6 +14,7 @@ import { cutMutants } from "./cut-mutants.ts";
 import { dataPathMutants } from "./data-path-mutants.ts";
 import { deletionMutants } from "./deletion-mutants.ts";
 import { flattenMutants } from "./flatten-mutants.ts";
+import { forkMutants } from "./fork-mutants.ts";
 import { formatMutants } from "./format-mutants.ts";
 import { grantMutants } from "./grant-mutants.ts";
 import { handoverMutants } from "./handover-mutants.ts";
@@ -130,6 +131,7 @@ export const mutants: readonly Mutant[] = [
   ...notifyMutants,
   ...scaleMutants,
   ...overlayMutants,
+  ...forkMutants,
   ...longWorkMutants,
   ...walkMutants,
   ...cipherMutants,

@@ -14,7 +14,7 @@ import {
   truncate,
 } from "./replica.ts";
 import { decodeOverlay, decodePrepare, decodeStart, encodeJson } from "./replica-messages.ts";
-import { emptyMetadata, overlaysMax, sharedTo } from "./replica-metadata.ts";
+import { emptyMetadata, forkedAt, overlaysMax, sharedTo } from "./replica-metadata.ts";
 import type { Backup, Replica } from "./replica-state.ts";
 import { receiveRecords } from "./transfer.ts";
 
@@ -71,9 +71,21 @@ export function onStart(
   body: Buffer,
 ): void {
   const payload = decodeStart(body);
+  const { view, candidates } = replica.view!;
+  if (payload === null || replica.metadata.promised > view) return;
+  // A damaged log may have lost a view's start, so it proves no fork.
+  const forkOp = replica.metadata.damaged ? null : forkedAt(replica.metadata, payload.starts);
+  if (forkOp !== null) {
+    // If the new history has no known commit, ours wins: this `hello` makes the primary step down.
+    if (commitOp <= forkOp || !candidates.includes(replica.self)) {
+      sendHello(replica, role, from, forkOp);
+      return;
+    }
+    // Hosts may have used the new history, and our records would hide those that reuse their ops.
+    replica.effects.discardsFork(replica, forkOp);
+    startAfresh(replica);
+  }
   const { metadata } = replica;
-  const { view } = replica.view!;
-  if (payload === null || metadata.promised > view) return;
   role.startLastOp = Math.max(payload.lastOp, commitOp);
   if (!role.greeted) {
     role.greeted = true;
@@ -86,6 +98,13 @@ export function onStart(
     role.validatedOp = metadata.lastOp;
     journalMetadata(replica, 0, () => {});
   }
+  sendHello(replica, role, from, role.validatedOp);
+  acceptWhenReady(replica, role);
+  if (role.startDurable) acknowledge(replica, role);
+}
+
+function sendHello(replica: Replica, role: Backup, primary: BrickNumber, matchOp: number): void {
+  const { metadata } = replica;
   const hello = {
     boot: replica.effects.boot(),
     // A damaged log may have lost acknowledged unmaps whose tombstones no longer exist elsewhere.
@@ -94,9 +113,7 @@ export function onStart(
     commitOp: metadata.commitOp,
     baseOp: metadata.baseOp,
   };
-  send(replica, from, "hello", role.validatedOp, [encodeJson(hello)]);
-  acceptWhenReady(replica, role);
-  if (role.startDurable) acknowledge(replica, role);
+  send(replica, primary, "hello", matchOp, [encodeJson(hello)]);
 }
 
 /** Starts catching up on missed commits. Meanwhile new entries go into an overlay table. */

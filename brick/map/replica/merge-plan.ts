@@ -1,6 +1,6 @@
 import { replicasOf, type ShardView } from "../../cluster/cluster-state.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import { type OverlayInterval, sharedTo, type ViewStart } from "./replica-metadata.ts";
+import { forkedAt, type OverlayInterval, sharedTo, type ViewStart } from "./replica-metadata.ts";
 import type { WindowsImage } from "./windows.ts";
 
 /** A brick's report of its replica for a recovery. It now ignores views below `promised`. */
@@ -68,6 +68,10 @@ export function planMerge(
   const usable = allReported ? reports : sound;
   if (usable.length === 0) return { ok: false, reason: "no brick has reported" };
   const history = historyOf(usable);
+  // A candidate that has never heard from its primary must not pass for proof of an empty shard.
+  const hasReported = (member: BrickNumber) => reports.some(({ brick }) => brick === member);
+  if (history.newest.accepted === 0 && !views.every(({ members }) => members.every(hasReported)))
+    return { ok: false, reason: "no brick that answers has taken part in a view" };
   // Continuing from before a hole in the log would silently lose acknowledged writes.
   const committedOp = Math.max(...usable.map(({ lostToOp = 0 }) => lostToOp));
   if (history.endOp < committedOp)
@@ -133,7 +137,7 @@ interface History {
  * accepted view ends where the shard's history does.
  */
 function historyOf(reports: readonly ReplicaReport[]): History {
-  const newest = newestOf(reports);
+  const newest = winnerOf(reports);
   const endOp = Math.max(newest.lastOp, ...reports.map((report) => report.commitOp));
   // Each other log is usable only as far as it matches the newest log.
   const logs = reports.map((report) => {
@@ -167,10 +171,18 @@ function planFrom(
 export function inOneHistory(reports: readonly ReplicaReport[]): readonly ReplicaReport[] {
   if (reports.length === 0) return reports;
   const { starts } = newestOf(reports);
-  return reports.filter(
-    ({ accepted, commitOp }) =>
-      !starts.some(({ view, lastOp }) => view > accepted && lastOp < commitOp),
+  return reports.filter((report) => forkedAt(report, starts) === null);
+}
+
+/** The newest log, unless it has forked from an older one and has committed nothing since. */
+function winnerOf(reports: readonly ReplicaReport[]): ReplicaReport {
+  const newest = newestOf(reports);
+  const followers = inOneHistory(reports);
+  const commitOp = Math.max(...followers.map((report) => report.commitOp));
+  const ahead = reports.filter(
+    (report) => !report.damaged && commitOp <= (forkedAt(report, newest.starts) ?? -1),
   );
+  return ahead.length === 0 ? newest : newestOf(ahead);
 }
 
 function newestOf(reports: readonly ReplicaReport[]): ReplicaReport {

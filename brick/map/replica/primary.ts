@@ -299,7 +299,7 @@ export function onHello(
   }
   peer.boot = hello.boot;
   // The peer knows of a commit that we lack, so this replica is not complete after all.
-  if (hello.commitOp > metadata.lastOp) {
+  if (hello.commitOp > Math.min(matchOp, metadata.lastOp)) {
     metadata.damaged = true;
     return;
   }

@@ -69,6 +69,19 @@ export function sharedTo(
   return Math.max(op, log.commitOp);
 }
 
+/**
+ * The op after which a newer view has gone on without entries that this log has committed, or null.
+ * That takes a disk that has lost flushed writes, or a shard that went on without lost bricks.
+ */
+export function forkedAt(
+  log: { starts: readonly ViewStart[]; commitOp: number },
+  starts: readonly ViewStart[],
+): number | null {
+  const followed = log.starts.at(-1)?.view ?? 0;
+  const fork = starts.find(({ view, lastOp }) => view > followed && lastOp < log.commitOp);
+  return fork?.lastOp ?? null;
+}
+
 export function emptyMetadata(incarnation: number): ReplicaMetadata {
   return {
     number: 0,

@@ -97,6 +97,8 @@ export interface ReplicaEffects {
   wakeAfter(shard: number, delayMs: number): void;
   /** If the replica is in no view, lets it join the shard's current one. */
   rejoin(replica: Replica): void;
+  /** Called before a replica is emptied because its shard has gone on from `forkOp` without it. */
+  discardsFork(replica: Replica, forkOp: number): void;
   counters: MapCounters;
   readonly bitmapBudget: BitmapBudget;
   stages(): StageTimes;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { lossChecksOf, shardLosses } from "../../../brick/cluster/losses.ts";
+import { mapReplicaMessage } from "../../../brick/map/replica/replica-messages.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { clusterGauges } from "../../../tools/endisk/server/metrics/brick-metrics.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
@@ -210,15 +211,20 @@ test("single-copy data is unavailable while its brick is down, and lost on remov
   assert.equal(await refusalToRemove(cluster, other!, empty!), "removed");
 });
 
-/** Starts five bricks, then stops the two that hold the replicas of the volume's shard. */
-async function withoutShard(timing = {}) {
+/** Starts five bricks. Two of them, the `members`, hold the replicas of the volume's only shard. */
+async function withShard(timing = {}) {
   const cluster = await SimCluster.start({ bricks: 5, shardCount: 4, shardSpan: 1, timing });
   await cluster.disk.writeText(1, 1, "precious");
   await cluster.run(3000);
   const [shard] = cluster.state.volumes[volumeName]!.shards;
   const { members } = cluster.shard(shard);
-  await cluster.takeDown(...members);
-  return { cluster, members, other: cluster.otherThan(...members) };
+  return { cluster, shard, members, other: cluster.otherThan(...members) };
+}
+
+async function withoutShard(timing = {}) {
+  const scene = await withShard(timing);
+  await scene.cluster.takeDown(...scene.members);
+  return scene;
 }
 
 test("the bricks of an unavailable shard are never declared lost automatically", async () => {
@@ -228,15 +234,34 @@ test("the bricks of an unavailable shard are never declared lost automatically",
   assert.equal(await cluster.disk.readText(other, 1), "precious");
 });
 
-test("a lost shard is reported with its volumes, and is reset once they are destroyed", async () => {
-  const { cluster, members, other } = await withoutShard();
-  for (const brick of members) {
-    cluster.gone.set(brick, 0);
-    await cluster
-      .at(other)
-      .api("POST /v1/bricks/{number}/remove", { number: brick, lost: true, acceptLoss: true });
+async function giveUp(cluster: SimCluster, at: BrickNumber, bricks: readonly BrickNumber[]) {
+  for (const number of bricks) {
+    cluster.gone.set(number, 0);
+    const removal = { number, lost: true, acceptLoss: true };
+    await cluster.at(at).api("POST /v1/bricks/{number}/remove", removal);
   }
   await cluster.run(20_000);
+}
+
+test("a stand-in that has never heard from its primary recovers no empty shard", async () => {
+  const { cluster, shard, members, other } = await withShard();
+  const [first, second] = members as [BrickNumber, BrickNumber];
+  cluster.lose(second, mapReplicaMessage.type);
+  await cluster.takeDown(first);
+  await cluster.until(() => cluster.shard(shard).candidates.length > 0);
+  await cluster.takeDown(second);
+  cluster.lose(null);
+  await giveUp(cluster, other, members);
+  assert.equal(await cluster.answerTo(cluster.disk.askRead(other, 1), 1000), null, "never zeros");
+  const [problem] = await problemsAt(cluster, other);
+  assert.match(problem!.advice, /restore disk0 from backups/);
+  await cluster.destroyVolume(volumeName);
+  await cluster.until(() => cluster.shard(shard).restartedIn !== undefined);
+});
+
+test("a lost shard is reported with its volumes, and is reset once they are destroyed", async () => {
+  const { cluster, members, other } = await withoutShard();
+  await giveUp(cluster, other, members);
   const [problem] = await problemsAt(cluster, other);
   assert.match(problem!.what, /^volume disk0 and its snapshots have lost data for good/);
   assert.equal(await cluster.disk.readText(other, 1), "fault: lost");

@@ -1,0 +1,55 @@
+import { inFile, type Mutant } from "./mutant.ts";
+
+const yields = "a fork without a commit yields to the replica that has the lost entries";
+
+/** Bugs in how replicas agree on one history after flushed writes or whole bricks were lost. */
+export const forkMutants: readonly Mutant[] = [
+  ...inFile("test/sim/rules/lost-flushes.test.ts", [
+    {
+      name: "fork: a replica follows a primary that lacks its commits",
+      file: "brick/map/replica/backup-replica.ts",
+      text: "if (forkOp !== null) {",
+      instead: "if (false) {",
+      scenario: "a replica that starts with the primary gives back the writes that it lost",
+    },
+    {
+      name: "fork: a returning replica keeps its abandoned records",
+      file: "brick/map/replica/backup-replica.ts",
+      text: "forkOp);\n    startAfresh(replica);",
+      instead: "forkOp);",
+      scenario: "a replica that returns later takes the history with which the shard has gone on",
+    },
+  ]),
+  ...inFile("brick/map/map-cluster-faults.test.ts", [
+    {
+      name: "fork: a history without a commit wins",
+      file: "brick/map/replica/backup-replica.ts",
+      text: "commitOp <= forkOp ||",
+      instead: "",
+      scenario: yields,
+    },
+    {
+      name: "fork: pending entries hide it from the primary",
+      file: "brick/map/replica/primary.ts",
+      text: "Math.min(matchOp, metadata.lastOp)",
+      instead: "metadata.lastOp",
+      scenario: yields,
+    },
+    {
+      name: "fork: a recovery continues the newest log",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "const newest = winnerOf(reports);",
+      instead: "const newest = newestOf(reports);",
+      scenario: yields,
+    },
+  ]),
+  ...inFile("test/sim/bricks/lost-data.test.ts", [
+    {
+      name: "fork: a silent stand-in vouches for an empty shard",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "history.newest.accepted === 0",
+      instead: "false",
+      scenario: "a stand-in that has never heard from its primary recovers no empty shard",
+    },
+  ]),
+];
