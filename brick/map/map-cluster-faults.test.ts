@@ -184,5 +184,5 @@ test("a replica that has discarded its fork recovers no empty shard", async () =
   cluster.view({ primary: 1, members: [1], candidates: [2], chain });
   await cluster.world.runUntil(() => replicaOf(cluster, 2).metadata.commitOp === 0);
   cluster.crash(1);
-  await assert.rejects(cluster.recover([2], true), /has taken part in a view/);
+  await assert.rejects(cluster.recover([2], true), /has taken part in a recent view/);
 });

@@ -42,14 +42,28 @@ export const forkMutants: readonly Mutant[] = [
       instead: "const newest = newestOf(reports);",
       scenario: yields,
     },
+    {
+      name: "fork: an emptied member vouches for an empty shard",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "accepted > 0 &&",
+      instead: "",
+      scenario: "a replica that has discarded its fork recovers no empty shard",
+    },
   ]),
   ...inFile("test/sim/bricks/lost-data.test.ts", [
     {
       name: "fork: a silent stand-in vouches for an empty shard",
       file: "brick/map/replica/merge-plan.ts",
-      text: "history.newest.accepted === 0",
+      text: "!usable.some((report) => tookPartIn(views, report))",
       instead: "false",
       scenario: "a stand-in that has never heard from its primary recovers no empty shard",
+    },
+    {
+      name: "fork: a stand-in vouches for what it held long ago",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "accepted >= view || members.includes(brick)",
+      instead: "true",
+      scenario: "a stand-in that held the shard while it was empty recovers no empty shard",
     },
   ]),
 ];

@@ -67,11 +67,11 @@ export function planMerge(
   }
   const usable = allReported ? reports : sound;
   if (usable.length === 0) return { ok: false, reason: "no brick has reported" };
-  const history = historyOf(usable);
-  // A candidate that has never heard from its primary must not pass for proof of an empty shard.
   const hasReported = (member: BrickNumber) => reports.some(({ brick }) => brick === member);
-  if (history.newest.accepted === 0 && !views.every(({ members }) => members.every(hasReported)))
-    return { ok: false, reason: "no brick that answers has taken part in a view" };
+  const allMembersReported = views.every(({ members }) => members.every(hasReported));
+  if (!allMembersReported && !usable.some((report) => tookPartIn(views, report)))
+    return { ok: false, reason: "no brick that answers has taken part in a recent view" };
+  const history = historyOf(usable);
   // Continuing from before a hole in the log would silently lose acknowledged writes.
   const committedOp = Math.max(...usable.map(({ lostToOp = 0 }) => lostToOp));
   if (history.endOp < committedOp)
@@ -91,6 +91,16 @@ export function planMerge(
   }
   // A plan whose leader is out of space is the last resort: it is retried until there is space.
   return withoutSpace === null ? { ok: false, reason } : { ok: true, plan: withoutSpace };
+}
+
+/**
+ * False for a candidate that has not heard from its primary. What it holds is nothing, or dates
+ * from an earlier time with the shard, and must not pass for the shard's content.
+ */
+function tookPartIn(views: readonly ShardView[], { brick, accepted }: ReplicaReport): boolean {
+  return (
+    accepted > 0 && views.some(({ view, members }) => accepted >= view || members.includes(brick))
+  );
 }
 
 /** Whether the leader needs only entries of its own log. Any other step takes a checkpoint. */

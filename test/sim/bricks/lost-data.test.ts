@@ -243,20 +243,46 @@ async function giveUp(cluster: SimCluster, at: BrickNumber, bricks: readonly Bri
   await cluster.run(20_000);
 }
 
-test("a stand-in that has never heard from its primary recovers no empty shard", async () => {
-  const { cluster, shard, members, other } = await withShard();
+type ShardScene = Awaited<ReturnType<typeof withShard>>;
+
+/** Loses both members, the second before it has reached the stand-in. Returns that stand-in. */
+async function loseBesideStandIn({ cluster, shard, members, other }: ShardScene) {
   const [first, second] = members as [BrickNumber, BrickNumber];
   cluster.lose(second, mapReplicaMessage.type);
   await cluster.takeDown(first);
   await cluster.until(() => cluster.shard(shard).candidates.length > 0);
+  const [standIn] = cluster.shard(shard).candidates;
   await cluster.takeDown(second);
   cluster.lose(null);
   await giveUp(cluster, other, members);
+  return standIn!;
+}
+
+test("a stand-in that has never heard from its primary recovers no empty shard", async () => {
+  const scene = await withShard();
+  const { cluster, shard, other } = scene;
+  await loseBesideStandIn(scene);
   assert.equal(await cluster.answerTo(cluster.disk.askRead(other, 1), 1000), null, "never zeros");
   const [problem] = await problemsAt(cluster, other);
   assert.match(problem!.advice, /restore disk0 from backups/);
   await cluster.destroyVolume(volumeName);
   await cluster.until(() => cluster.shard(shard).restartedIn !== undefined);
+});
+
+test("a stand-in that held the shard while it was empty recovers no empty shard", async () => {
+  const cluster = await SimCluster.start({ bricks: 5, shardCount: 4, shardSpan: 1 });
+  const disk = await cluster.volume("late");
+  await disk.writeText(1, 1, "precious");
+  await cluster.run(3000);
+  const [shard] = cluster.state.volumes.late!.shards;
+  const { members } = cluster.shard(shard);
+  const former = cluster.otherThan(...members);
+  const { accepted, lastOp } = cluster.node(former).map.log.get(shard!)!.metadata;
+  assert.ok(accepted > 0 && lastOp === 0, "the shard moved on before its first write");
+  // A draining brick is never chosen to stand in.
+  for (const number of [4, 5]) await cluster.api("POST /v1/bricks/{number}/drain", { number });
+  assert.equal(await loseBesideStandIn({ cluster, shard, members, other: former }), former);
+  assert.equal(await cluster.answerTo(disk.askRead(former, 1), 1000), null, "never zeros");
 });
 
 test("a lost shard is reported with its volumes, and is reset once they are destroyed", async () => {
