@@ -119,12 +119,16 @@ export class SimBricks {
   readonly starting = new Set<BrickNumber>();
   /** Chunk bytes that repair copied during earlier boots of the bricks. */
   #copiedBefore = 0;
+  /** The part of `#copiedBefore` that made missing copies. */
+  #repairedBefore = 0;
   /** Chunk bytes fetched for pinned copies during earlier boots of the bricks. */
   #fetchedBefore = 0;
   /** Bytes of map records sent to new replicas during earlier boots of the bricks. */
   #transferredBefore = 0;
   /** True if too few machines were ever up, or had free space, to hold all copies apart. */
   everShort = false;
+  /** True if the end of a pin on a nearly full brick has ever started a rebalancing. */
+  everRelieved = false;
   /** The version of the cluster state when `create` finished. */
   #versionMade = Number.POSITIVE_INFINITY;
   readonly #numbers: BrickNumber[] = [];
@@ -148,6 +152,7 @@ export class SimBricks {
     this.secretFiles = new SecretFiles(this.world);
     this.world.onCrash = ({ brick }) => {
       this.#copiedBefore += copiedBytesOf(this.nodes.get(brick));
+      this.#repairedBefore += this.nodes.get(brick)?.repair.counters.repairBytes ?? 0;
       this.#fetchedBefore += this.nodes.get(brick)?.pins.copiedBytes ?? 0;
       this.#transferredBefore += this.nodes.get(brick)?.map.counters.transferBytes ?? 0;
       this.nodes.delete(brick);
@@ -159,6 +164,11 @@ export class SimBricks {
   /** Chunk bytes that repair has copied, over all boots. */
   get copiedBytes(): number {
     return this.#copiedBefore + this.sum(copiedBytesOf);
+  }
+
+  /** The part of `copiedBytes` that made missing copies, and did not only move them. */
+  get repairedBytes(): number {
+    return this.#repairedBefore + this.sum(({ repair }) => repair.counters.repairBytes);
   }
 
   /** Chunk bytes fetched for pinned copies, over all boots. */
@@ -198,6 +208,7 @@ export class SimBricks {
     } catch (error) {
       this.world.clock.failure ??= { error };
     }
+    this.everRelieved ||= isRelief(machine.cluster, cluster);
     this.#checkedVersion = Math.max(this.#checkedVersion, cluster.version);
     return applied;
   };
@@ -588,6 +599,18 @@ function memoryOf(parts: Partial<MemoryParts>): MemoryUse {
     parts: { ...memoryPartsDefault, ...parts },
     residentBytes: () => 0,
   };
+}
+
+/** Whether this one change of the state has both ended a pin and started a rebalancing. */
+function isRelief(before: ClusterState, after: ClusterState): boolean {
+  if (before.volumes === after.volumes || before.bricks === after.bricks) return false;
+  const hasStarted = Object.values(after.bricks).some(
+    ({ number, rebalancing }) => rebalancing && before.bricks[number]?.rebalancing === false,
+  );
+  const hasEnded = Object.values(before.volumes).some(
+    ({ name, pin }) => pin !== undefined && after.volumes[name]?.pin !== pin,
+  );
+  return hasStarted && hasEnded;
 }
 
 function copiedBytesOf(node: BrickNode | undefined): number {

@@ -548,15 +548,17 @@ class Run {
 
   /** Checks that temporary outages caused no chunk copies. */
   #checkCopied(): string | null {
-    const { copiedBytes, everShort } = this.#cluster;
+    const { copiedBytes, repairedBytes, everShort, everRelieved } = this.#cluster;
     const { lost, drained, joined } = this.#turnover.counts;
     // Skip the check: full bricks rightly copy chunks to a newly joined brick.
     if (joined > 0 && this.#occupancy.counts.full > 0) return null;
     if (lost + drained + this.#olderCopies.counts.setBacks + damageCount(this.#disks.counts) > 0)
       return null;
     if ((this.#codes?.counts.copiesChanged ?? 0) > 0) return null;
+    // The operator's unpin may move chunks, but gives no reason to repair any.
+    const bytes = everRelieved ? repairedBytes : copiedBytes;
     // Writes made while too few bricks were up do have to be copied later.
-    return copiedBytes > 0 && !everShort ? `${copiedBytes} chunk bytes were copied` : null;
+    return bytes > 0 && !everShort ? `${bytes} chunk bytes were copied` : null;
   }
 
   #checkHistories(): string | null {
