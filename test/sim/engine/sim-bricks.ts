@@ -29,6 +29,7 @@ import { noSiteNetwork } from "../platform/no-site-network.ts";
 import type { EventOwner, SimClock } from "../platform/sim-clock.ts";
 import type { DiskDials } from "../platform/sim-disk.ts";
 import { SimWorld } from "../platform/sim-platform.ts";
+import { CopyTotals } from "./copy-totals.ts";
 import { Machines } from "./machines.ts";
 import { SecretFiles } from "./secret-files.ts";
 
@@ -117,18 +118,9 @@ export class SimBricks {
   readonly onStarted: ((node: BrickNode) => void)[] = [];
   /** Running bricks, including those that are still starting. */
   readonly starting = new Set<BrickNumber>();
-  /** Chunk bytes that repair copied during earlier boots of the bricks. */
-  #copiedBefore = 0;
-  /** The part of `#copiedBefore` that made missing copies. */
-  #repairedBefore = 0;
-  /** Chunk bytes fetched for pinned copies during earlier boots of the bricks. */
-  #fetchedBefore = 0;
-  /** Bytes of map records sent to new replicas during earlier boots of the bricks. */
-  #transferredBefore = 0;
+  readonly totals = new CopyTotals(this.nodes);
   /** True if too few machines were ever up, or had free space, to hold all copies apart. */
   everShort = false;
-  /** True if the end of a pin on a nearly full brick has ever started a rebalancing. */
-  everRelieved = false;
   /** The version of the cluster state when `create` finished. */
   #versionMade = Number.POSITIVE_INFINITY;
   readonly #numbers: BrickNumber[] = [];
@@ -151,10 +143,7 @@ export class SimBricks {
     this.world = new SimWorld(this.options.seed, options.site?.clock);
     this.secretFiles = new SecretFiles(this.world);
     this.world.onCrash = ({ brick }) => {
-      this.#copiedBefore += copiedBytesOf(this.nodes.get(brick));
-      this.#repairedBefore += this.nodes.get(brick)?.repair.counters.repairBytes ?? 0;
-      this.#fetchedBefore += this.nodes.get(brick)?.pins.copiedBytes ?? 0;
-      this.#transferredBefore += this.nodes.get(brick)?.map.counters.transferBytes ?? 0;
+      this.totals.noteStop(this.nodes.get(brick));
       this.nodes.delete(brick);
       this.starting.delete(brick);
     };
@@ -163,22 +152,17 @@ export class SimBricks {
 
   /** Chunk bytes that repair has copied, over all boots. */
   get copiedBytes(): number {
-    return this.#copiedBefore + this.sum(copiedBytesOf);
-  }
-
-  /** The part of `copiedBytes` that made missing copies, and did not only move them. */
-  get repairedBytes(): number {
-    return this.#repairedBefore + this.sum(({ repair }) => repair.counters.repairBytes);
+    return this.totals.bytes("copied");
   }
 
   /** Chunk bytes fetched for pinned copies, over all boots. */
   get fetchedBytes(): number {
-    return this.#fetchedBefore + this.sum(({ pins }) => pins.copiedBytes);
+    return this.totals.bytes("fetched");
   }
 
   /** Bytes of map records that primaries have sent to build new replicas, over all boots. */
   get transferBytes(): number {
-    return this.#transferredBefore + this.sum(({ map }) => map.counters.transferBytes);
+    return this.totals.bytes("transferred");
   }
 
   /** The bytes of all chunks on the running bricks, garbage included. */
@@ -208,7 +192,7 @@ export class SimBricks {
     } catch (error) {
       this.world.clock.failure ??= { error };
     }
-    this.everRelieved ||= isRelief(machine.cluster, cluster);
+    this.totals.noteCommand(machine.cluster, cluster);
     this.#checkedVersion = Math.max(this.#checkedVersion, cluster.version);
     return applied;
   };
@@ -599,23 +583,6 @@ function memoryOf(parts: Partial<MemoryParts>): MemoryUse {
     parts: { ...memoryPartsDefault, ...parts },
     residentBytes: () => 0,
   };
-}
-
-/** Whether this one change of the state has both ended a pin and started a rebalancing. */
-function isRelief(before: ClusterState, after: ClusterState): boolean {
-  if (before.volumes === after.volumes || before.bricks === after.bricks) return false;
-  const hasStarted = Object.values(after.bricks).some(
-    ({ number, rebalancing }) => rebalancing && before.bricks[number]?.rebalancing === false,
-  );
-  const hasEnded = Object.values(before.volumes).some(
-    ({ name, pin }) => pin !== undefined && after.volumes[name]?.pin !== pin,
-  );
-  return hasStarted && hasEnded;
-}
-
-function copiedBytesOf(node: BrickNode | undefined): number {
-  if (node === undefined) return 0;
-  return node.repair.counters.repairBytes + node.repair.counters.rebalanceBytes;
 }
 
 function uuidOf(brick: BrickNumber): string {

@@ -548,7 +548,7 @@ class Run {
 
   /** Checks that temporary outages caused no chunk copies. */
   #checkCopied(): string | null {
-    const { copiedBytes, repairedBytes, everShort, everRelieved } = this.#cluster;
+    const { totals, everShort } = this.#cluster;
     const { lost, drained, joined } = this.#turnover.counts;
     // Skip the check: full bricks rightly copy chunks to a newly joined brick.
     if (joined > 0 && this.#occupancy.counts.full > 0) return null;
@@ -556,7 +556,7 @@ class Run {
       return null;
     if ((this.#codes?.counts.copiesChanged ?? 0) > 0) return null;
     // The operator's unpin may move chunks, but gives no reason to repair any.
-    const bytes = everRelieved ? repairedBytes : copiedBytes;
+    const bytes = totals.bytes(totals.everRelieved ? "repaired" : "copied");
     // Writes made while too few bricks were up do have to be copied later.
     return bytes > 0 && !everShort ? `${bytes} chunk bytes were copied` : null;
   }
