@@ -232,3 +232,21 @@ test("doctor finds that iscsid has failed for lack of a name, and its remedy wor
   await host.sh(/run: (echo .*)/.exec(stdout)?.[1] ?? assert.fail(stdout));
   assert.match(await host.sh("endisk doctor --host"), /iscsid and multipathd run/);
 });
+
+test("after a machine was replaced, doctor names the attach that moves its path", async () => {
+  await attach("db", "10.0.0.1");
+  await untilPaths(3);
+  const d = await lab.addMachine("d", { disks: ["/srv/disk1"] });
+  await d.install(file);
+  const [input] = /endisk1-\S+/.exec(await a.sh("endisk join-token"))!;
+  await d.sh("endisk setup /srv/disk1 --join 10.0.0.1", { input });
+  await c.cutPower();
+  const remove = ["brick", "remove", "4", "--lost"];
+  await until("brick 4 is removed", async () => (await a.run("endisk", remove)).exit === 0);
+  await untilPaths(2);
+  const { stdout } = await host.run("endisk doctor --host");
+  const remedy = /was removed, run here: (.*)/.exec(stdout)?.[1] ?? assert.fail(stdout);
+  assert.match(await host.sh(remedy), /, 3 paths;/);
+  const sessions = await host.sh("iscsiadm -m session");
+  assert.deepEqual(sessions.match(/10\.0\.0\.\d/g)!.sort(), ["10.0.0.1", "10.0.0.2", "10.0.0.4"]);
+});

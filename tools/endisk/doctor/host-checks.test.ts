@@ -41,7 +41,10 @@ test("a host without its packages, modules, services or settings gets the cause 
 
 test("a lost path is a warning, and the last one an error", () => {
   const dead = path("10.0.0.2:3261", "timeout");
-  assert.match(faults({}, { paths: [path("10.0.0.1:3260"), dead] }), /^warning .* TCP port 3261$/);
+  assert.match(
+    faults({}, { paths: [path("10.0.0.1:3260"), dead] }),
+    /^warning .* TCP port 3261. .* removed, run here: endisk attach db$/,
+  );
   const refused = path("10.0.0.1:3260", "open", false);
   assert.match(
     faults({}, { paths: [refused] }),

@@ -62,7 +62,8 @@ function judgeVolume({ name, attach, wwn, paths, hasMap, blacklisted }: VolumeFa
       const finding = working === 0 ? error : warning;
       const head = `${name} has no path through ${portal}`;
       if (answer === "open") return finding("volume", `${head}, though it answers`, attach);
-      const remedy = `endisk doctor  # on that machine; its firewall must pass TCP port ${parseAddress(portal).port}`;
+      const there = `on that machine; its firewall must pass TCP port ${parseAddress(portal).port}`;
+      const remedy = `endisk doctor  # ${there}. If its brick was removed, run here: ${attach}`;
       return finding("volume", `${head}, which does not answer (${answer})`, remedy);
     });
   if (working === 0) return lost;

@@ -19,7 +19,7 @@ import {
 } from "./attachments-io.ts";
 import { installBootUnit, removeBootUnit } from "./boot-unit-io.ts";
 import { choosePortals } from "./choose-portals.ts";
-import { connectDisk, disconnectDisk, releaseDisk } from "./connect-disk-io.ts";
+import { connectDisk, disconnectDisk, liveSessions, releaseDisk } from "./connect-disk-io.ts";
 import { requireHostTools } from "./host-faults-io.ts";
 import { addressesOfThisMachine, type HostMachine, textAt } from "./host-machine-io.ts";
 import { diskOf } from "./iscsi-sessions-io.ts";
@@ -60,13 +60,17 @@ export async function attachVolume(deps: AttachDeps, volume: string): Promise<At
   const record = await getAccess(deps, volume);
   const disk = diskOf(record, record.grant);
   const { initiator, isGuest = false } = record;
-  const { paths } = await connectDisk(host, disk, isGuest ? "guestAcrossBoots" : "host");
+  const map = await connectDisk(host, disk, isGuest ? "guestAcrossBoots" : "host");
   await installBootUnit(host, volume, disk, record.machineId);
   // udev makes the link, and a power failure right after this command must not lose the records.
   await host.run("udevadm", ["settle", `--exit-if-exists=${devicePathOf(disk.wwn)}`]);
   await host.run("sync", ["--file-system", "/etc", "/var/lib"]);
   const portals = disk.portals.map(({ address }) => address);
   const device = devicePathOf(disk.wwn);
+  // The map was read while it still had the paths of portals that are no longer used.
+  const paths = liveSessions(host, disk).filter(({ blockDevice }) =>
+    map.paths.includes(blockDevice ?? ""),
+  );
   return { volume, device, initiator, isGuest, portals, paths: paths.length };
 }
 
@@ -95,7 +99,9 @@ export async function getAccess(deps: AttachDeps, volume: string): Promise<Grant
       return { ...known, grant: known.grant };
     }
     if (known.grant !== undefined || code === "forbidden") {
-      throw new CommandError(exitCode.conflict, `${volume} is attached, but ${message}; ${again}`);
+      const why = `${volume} is attached, but ${message}`;
+      const orRename = from.length > 0 ? ", or rename another cluster's volume to attach both" : "";
+      throw new CommandError(exitCode.conflict, `${why}; ${again}${orRename}`);
     }
   }
   const apis = [...(from.length > 0 ? from : deps.findCluster())];

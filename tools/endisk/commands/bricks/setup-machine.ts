@@ -198,7 +198,8 @@ async function requireOneCluster(members: readonly string[], join: string | null
   if (join === null || peers.some(({ apiAddress }) => apiAddress === join)) return;
   await ask({ data: first, api: join }, "GET /v1/bricks").catch((error: unknown) => {
     const isRefused = error instanceof CommandError && error.exit === exitCode.refused;
-    throw isRefused ? otherCluster(first, join) : error;
+    // A refusal does not tell a stranger from a member whose secret is outdated.
+    throw isRefused ? otherCluster(first, `${join}, or one that missed a secret rotation`) : error;
   });
 }
 
