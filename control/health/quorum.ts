@@ -41,7 +41,8 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
     "the --listen address that another one has now. " +
     'If its log says "another cluster secret", it may have missed a rotation: ' +
     "copy cluster.secret from the folder of another brick, and restart it. " +
-    "If `endisk brick list` on another machine says that it was removed, join it with an empty folder. " +
+    "If `endisk brick list` on another machine lacks it, or calls it removed, " +
+    "join it with an empty folder. " +
     `If too many are lost for good, \`endisk force-quorum --lost ${silent.join(" ")}\` says how the others can go on`
   );
 }

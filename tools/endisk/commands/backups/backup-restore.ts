@@ -113,7 +113,7 @@ async function restoreVolume(backup: string, options: RestoreOptions): Promise<v
   if (made.project !== undefined) sayNote(`volume ${name} is in project ${made.project}`);
   sayNote(`volume ${name} can be used already; its data follow, also if you stop this command`);
   const value = await waitForRestore(options, made);
-  sayNote(`volume ${name} has all its data`);
+  sayNote(`the restore of volume ${name} has ended`);
   print(options, value, () => volumesText([value]));
 }
 

@@ -199,14 +199,16 @@ async function requireOneCluster(members: readonly string[], join: string | null
   await ask({ data: first, api: join }, "GET /v1/bricks").catch((error: unknown) => {
     const isRefused = error instanceof CommandError && error.exit === exitCode.refused;
     // A refusal does not tell a stranger from a member whose secret is outdated.
-    throw isRefused ? otherCluster(first, `${join}, or one that missed a secret rotation`) : error;
+    const hint =
+      ". If it has only missed a secret rotation, copy cluster.secret from another brick";
+    throw isRefused ? otherCluster(first, join, hint) : error;
   });
 }
 
-function otherCluster(folder: string, than: string): CommandError {
+function otherCluster(folder: string, than: string, hint = ""): CommandError {
   const what = `${folder} holds brick ${numberIn(folder)} of another cluster than ${than}`;
   const how = `if you need none of its data, run \`systemctl disable --now ${shellUnit(folder)}\` and empty the folder`;
-  return new CommandError(exitCode.conflict, `${what}; ${how}`);
+  return new CommandError(exitCode.conflict, `${what}; ${how}${hint}`);
 }
 
 async function requireFitMachine(folders: readonly string[], { witness }: SetupOptions) {
