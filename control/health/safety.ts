@@ -3,6 +3,7 @@ import {
   type BrickRecord,
   type ClusterState,
   isReachable,
+  replicasOf,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import {
@@ -11,13 +12,14 @@ import {
   isLossCheckDue,
   isRefilling,
   shardLosses,
+  volumesIn,
 } from "../../brick/cluster/losses.ts";
 import { areTogether } from "../../brick/cluster/placement/failure-domain.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement/placement.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
-import { bricksText } from "../state/counted-text.ts";
-import { isDamaged } from "../state/shards/shard-commands.ts";
+import { bricksText, listText } from "../state/counted-text.ts";
+import { isDamaged, liveMembers } from "../state/shards/shard-commands.ts";
 import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 import { codingOf } from "./volumes/coding.ts";
@@ -122,6 +124,11 @@ export function removalRisk(
     }
     return isCheckingLosses || hasUnnamedLoss(state) ? uncounted : null;
   }
+  const waiting = volumesIn(state, shardsAwaiting(state, number)).map(({ name }) => name);
+  if (waiting.length > 0) {
+    const why = `it may have the only current address map of ${listText(waiting)}, which would then stay unavailable and need a restore or a rescue`;
+    return { why, isFinal: false };
+  }
   if (hasDataOnlyOn(facts, [number])) {
     return { why: "it has the only copy of some data", isFinal: true };
   }
@@ -131,6 +138,17 @@ export function removalRisk(
     return { why, isFinal: false };
   }
   return isCounted(facts) ? null : uncounted;
+}
+
+/** The unserved shards with a recent view that has this brick, and none that is running. */
+function shardsAwaiting(state: ClusterState, number: number): number[] {
+  const isRunning = (brick: number) => isReachable(state.bricks[brick]);
+  return [...state.shards.keys()].filter((at) => {
+    const shard = state.shards[at]!;
+    if (liveMembers(state, shard).length > 0) return false;
+    const views = [...shard.chain, shard].map(replicasOf);
+    return views.some((bricks) => bricks.includes(number) && !bricks.some(isRunning));
+  });
 }
 
 const uncounted = {

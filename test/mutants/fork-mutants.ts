@@ -54,8 +54,8 @@ export const forkMutants: readonly Mutant[] = [
     {
       name: "fork: a silent stand-in vouches for an empty shard",
       file: "brick/map/replica/merge-plan.ts",
-      text: "!usable.some((report) => tookPartIn(views, report))",
-      instead: "false",
+      text: "tookPartIn(view, it)",
+      instead: "true",
       scenario: "a stand-in that has never heard from its primary recovers no empty shard",
     },
     {
@@ -64,6 +64,32 @@ export const forkMutants: readonly Mutant[] = [
       text: "accepted >= view || members.includes(brick)",
       instead: "true",
       scenario: "a stand-in that held the shard while it was empty recovers no empty shard",
+    },
+  ]),
+  ...inFile("test/sim/bricks/outdated-replica.test.ts", [
+    {
+      name: "fork: an outdated replica goes on after the current ones were removed",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "if (unknown !== undefined) {",
+      instead: "if (false) {",
+      scenario: "with two bricks and a witness, only a rescue reads an outdated replica",
+    },
+    {
+      name: "fork: a removal does not name the volumes that would stay unavailable",
+      file: "control/health/safety.ts",
+      text: "if (waiting.length > 0) {",
+      instead: "if (false) {",
+      scenario: "with five bricks, only a rescue reads an outdated replica",
+    },
+  ]),
+  ...inFile("brick/map/replica/merge-plan.test.ts", [
+    {
+      name: "fork: a replica that has caught up waits for the bricks of an earlier view",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "views.slice(lastKnown + 1)",
+      instead: "views",
+      scenario:
+        "a view whose bricks are all gone stops a recovery, unless a reporter came after it",
     },
   ]),
 ];

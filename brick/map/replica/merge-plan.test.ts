@@ -109,6 +109,14 @@ test("if a view has only damaged replicas, recovery waits until all bricks have 
   assert.ok(planMerge(views, reports, true).ok);
 });
 
+test("a view whose bricks are all gone stops a recovery, unless a reporter came after it", () => {
+  const views = [whole, view(2, [2]), view(3, [2], [1]), view(4, [2], [1, 3])];
+  const outdated = planMerge(views, [report(1)], true);
+  assert.deepEqual(outdated, { ok: false, reason: "all bricks of view 2 are gone" });
+  const caughtUp = report(1, { accepted: 3, starts: [view1Start(), { view: 3, lastOp: 5 }] });
+  assert.ok(planMerge(views, [caughtUp], true).ok);
+});
+
 test("when log entries are lost, the replica that lacks the fewest leads the salvage", () => {
   const standIn = report(3, {
     ...inView2,

@@ -69,8 +69,15 @@ export function planMerge(
   if (usable.length === 0) return { ok: false, reason: "no brick has reported" };
   const hasReported = (member: BrickNumber) => reports.some(({ brick }) => brick === member);
   const allMembersReported = views.every(({ members }) => members.every(hasReported));
-  if (!allMembersReported && !usable.some((report) => tookPartIn(views, report)))
+  const lastKnown = views.findLastIndex((view) => usable.some((it) => tookPartIn(view, it)));
+  if (lastKnown < 0 && !allMembersReported)
     return { ok: false, reason: "no brick that answers has taken part in a recent view" };
+  // Bricks that are gone may have committed entries in a later view. Snapshots, clones, backups and
+  // gateways rely on those entries, so the shard must not go on without them.
+  const unknown = views.slice(lastKnown + 1).find((view) => !replicasOf(view).some(hasReported));
+  if (unknown !== undefined) {
+    return { ok: false, reason: `all bricks of view ${unknown.view} are gone` };
+  }
   const history = historyOf(usable);
   // Continuing from before a hole in the log would silently lose acknowledged writes.
   const committedOp = Math.max(...usable.map(({ lostToOp = 0 }) => lostToOp));
@@ -97,10 +104,8 @@ export function planMerge(
  * False for a candidate that has not heard from its primary. What it holds is nothing, or dates
  * from an earlier time with the shard, and must not pass for the shard's content.
  */
-function tookPartIn(views: readonly ShardView[], { brick, accepted }: ReplicaReport): boolean {
-  return (
-    accepted > 0 && views.some(({ view, members }) => accepted >= view || members.includes(brick))
-  );
+function tookPartIn({ view, members }: ShardView, { brick, accepted }: ReplicaReport): boolean {
+  return accepted > 0 && (accepted >= view || members.includes(brick));
 }
 
 /** Whether the leader needs only entries of its own log. Any other step takes a checkpoint. */
