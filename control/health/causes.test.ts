@@ -52,7 +52,10 @@ test("it is a critical problem if the brick with a shard's only replica is down"
   assert.deepEqual(others, []);
   assert.equal(problem!.severity, "critical");
   assert.ok(problem!.effects.some(({ code }) => code === "shards_unavailable"));
-  assert.match(problem!.advice, /^start it again, by .*; without it, some data cannot be reached$/);
+  assert.match(
+    problem!.advice,
+    /^start it again, by .*; without it, some data cannot be reached; [^`]*$/,
+  );
 });
 
 test("bricks that went down together are one problem, separate from an earlier outage", () => {

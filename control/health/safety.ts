@@ -124,9 +124,9 @@ export function removalRisk(
     }
     return isCheckingLosses || hasUnnamedLoss(state) ? uncounted : null;
   }
-  const waiting = volumesIn(state, shardsAwaiting(state, number)).map(({ name }) => name);
+  const waiting = volumesIn(state, shardsNeeding(state, number)).map(({ name }) => name);
   if (waiting.length > 0) {
-    const why = `it may have the only current address map of ${listText(waiting)}, which would then stay unavailable and need a restore or a rescue`;
+    const why = `it may have the only current address map of ${listText(waiting)}, and a volume without its map must be restored or rescued`;
     return { why, isFinal: false };
   }
   if (hasDataOnlyOn(facts, [number])) {
@@ -140,8 +140,8 @@ export function removalRisk(
   return isCounted(facts) ? null : uncounted;
 }
 
-/** The unserved shards with a recent view that has this brick, and none that is running. */
-function shardsAwaiting(state: ClusterState, number: number): number[] {
+/** The unserved shards that had this brick in a recent view whose bricks are all down or gone. */
+function shardsNeeding(state: ClusterState, number: number): number[] {
   const isRunning = (brick: number) => isReachable(state.bricks[brick]);
   return [...state.shards.keys()].filter((at) => {
     const shard = state.shards[at]!;

@@ -54,7 +54,7 @@ export const forkMutants: readonly Mutant[] = [
     {
       name: "fork: a silent stand-in vouches for an empty shard",
       file: "brick/map/replica/merge-plan.ts",
-      text: "tookPartIn(view, it)",
+      text: "tookPartIn(view, report)",
       instead: "true",
       scenario: "a stand-in that has never heard from its primary recovers no empty shard",
     },
@@ -70,8 +70,8 @@ export const forkMutants: readonly Mutant[] = [
     {
       name: "fork: an outdated replica goes on after the current ones were removed",
       file: "brick/map/replica/merge-plan.ts",
-      text: "if (unknown !== undefined) {",
-      instead: "if (false) {",
+      text: "silent === undefined ?",
+      instead: "true ?",
       scenario: "with two bricks and a witness, only a rescue reads an outdated replica",
     },
     {
@@ -84,9 +84,17 @@ export const forkMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/map/replica/merge-plan.test.ts", [
     {
+      name: "fork: a view that the chain omits needs no report",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "areAllListed ? later : views",
+      instead: "later",
+      scenario:
+        "a view whose bricks are all gone stops a recovery, unless a reporter came after it",
+    },
+    {
       name: "fork: a replica that has caught up waits for the bricks of an earlier view",
       file: "brick/map/replica/merge-plan.ts",
-      text: "views.slice(lastKnown + 1)",
+      text: "areAllListed ? later : views",
       instead: "views",
       scenario:
         "a view whose bricks are all gone stops a recovery, unless a reporter came after it",

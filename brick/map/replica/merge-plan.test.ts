@@ -115,6 +115,8 @@ test("a view whose bricks are all gone stops a recovery, unless a reporter came 
   assert.deepEqual(outdated, { ok: false, reason: "all bricks of view 2 are gone" });
   const caughtUp = report(1, { accepted: 3, starts: [view1Start(), { view: 3, lastOp: 5 }] });
   assert.ok(planMerge(views, [caughtUp], true).ok);
+  const withoutView4 = [whole, view(2, [2]), view(5, [2], [1, 3])];
+  assert.deepEqual(planMerge(withoutView4, [caughtUp], true), outdated);
 });
 
 test("when log entries are lost, the replica that lacks the fewest leads the salvage", () => {

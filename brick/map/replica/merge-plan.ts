@@ -67,17 +67,8 @@ export function planMerge(
   }
   const usable = allReported ? reports : sound;
   if (usable.length === 0) return { ok: false, reason: "no brick has reported" };
-  const hasReported = (member: BrickNumber) => reports.some(({ brick }) => brick === member);
-  const allMembersReported = views.every(({ members }) => members.every(hasReported));
-  const lastKnown = views.findLastIndex((view) => usable.some((it) => tookPartIn(view, it)));
-  if (lastKnown < 0 && !allMembersReported)
-    return { ok: false, reason: "no brick that answers has taken part in a recent view" };
-  // Bricks that are gone may have committed entries in a later view. Snapshots, clones, backups and
-  // gateways rely on those entries, so the shard must not go on without them.
-  const unknown = views.slice(lastKnown + 1).find((view) => !replicasOf(view).some(hasReported));
-  if (unknown !== undefined) {
-    return { ok: false, reason: `all bricks of view ${unknown.view} are gone` };
-  }
+  const outdated = whyOutdated(views, reports, usable);
+  if (outdated !== null) return { ok: false, reason: outdated };
   const history = historyOf(usable);
   // Continuing from before a hole in the log would silently lose acknowledged writes.
   const committedOp = Math.max(...usable.map(({ lostToOp = 0 }) => lostToOp));
@@ -98,6 +89,28 @@ export function planMerge(
   }
   // A plan whose leader is out of space is the last resort: it is retried until there is space.
   return withoutSpace === null ? { ok: false, reason } : { ok: true, plan: withoutSpace };
+}
+
+/**
+ * Why the `usable` reports may lack all that a view has committed, or null. Snapshots, clones,
+ * backups and gateways rely on those entries, so the shard must not go on without them, even if
+ * that view's bricks are gone for good. Any one of them can tell: each commit needed them all.
+ */
+function whyOutdated(
+  views: readonly ShardView[],
+  reports: readonly ReplicaReport[],
+  usable: readonly ReplicaReport[],
+): string | null {
+  const hasReported = (member: BrickNumber) => reports.some(({ brick }) => brick === member);
+  if (views.every(({ members }) => members.every(hasReported))) return null;
+  const joined = views.findLast((view) => usable.some((report) => tookPartIn(view, report)));
+  if (joined === undefined) return "no brick that answers has taken part in a recent view";
+  const knownView = Math.max(joined.view, ...usable.map(({ accepted }) => accepted));
+  const later = views.filter(({ view }) => view > knownView);
+  // The list omits a view that includes all bricks of another one, which may be an earlier one.
+  const areAllListed = later.length >= views.at(-1)!.view - knownView;
+  const silent = (areAllListed ? later : views).find((view) => !replicasOf(view).some(hasReported));
+  return silent === undefined ? null : `all bricks of view ${silent.view} are gone`;
 }
 
 /**

@@ -114,7 +114,7 @@ function giveUpText(state: ClusterState, numbers: readonly number[]): string {
     const [number] = numbers as [number];
     const isOnlyOne = numbers.length === 1 && downBricks(state).length === 1;
     if (!isOnlyOne || !unserved.every((shard) => mayGoOnWithout(state, shard, number)))
-      return needed;
+      return `${needed}; for a brick that cannot come back, see docs/guides/disaster-recovery.md`;
     return `${needed}; only if it cannot come back, \`endisk brick remove ${number} --lost --accept-loss\` tries the map replicas that are left, and gives up whatever only this brick has`;
   }
   if (numbers.length > 1) return "if one cannot come back: `endisk brick remove NUMBER --lost`";

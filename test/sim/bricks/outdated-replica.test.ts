@@ -16,11 +16,31 @@ test("with five bricks, only a rescue reads an outdated replica", async () => {
 });
 
 test("with two bricks and a witness, only a rescue reads an outdated replica", async () => {
+  await checkOutdatedReplica((await startWithWitness()).cluster);
+});
+
+test("a shutdown that begins with the witness leaves both replicas current", async () => {
+  for (const first of [1, 2]) {
+    const { cluster, witness } = await startWithWitness();
+    const last = cluster.otherThan(first, witness);
+    await cluster.disk.fill(4);
+    await cluster.settled();
+    for (const brick of [witness, first, last]) {
+      await cluster.stop(brick);
+      await cluster.run(10_000);
+    }
+    await cluster.boot(first, witness);
+    await cluster.until(() => cluster.isDown(last));
+    await cluster.disk.verify({ through: first });
+  }
+});
+
+async function startWithWitness() {
   const cluster = await SimCluster.start({ bricks: 2, ...oneShardEach });
   const witness = await cluster.join({ witness: true });
   await cluster.until(() => cluster.state.bricks[witness]!.voter);
-  await checkOutdatedReplica(cluster);
-});
+  return { cluster, witness };
+}
 
 /** Leaves the `outdated` brick running. It has missed a write, a snapshot and the clone "copy". */
 async function loseCurrentReplicas(cluster: SimCluster) {

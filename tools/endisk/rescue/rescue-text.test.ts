@@ -44,6 +44,13 @@ test("the rescue report says 'Nothing is missing' only if no data can be stale",
   }
 });
 
+test("the rescue report does not date outdated data by their brick's last write", () => {
+  const textIf = (isOutdated: boolean) =>
+    findingsText({ ...whole, freshness: { ...incomplete, isOutdated } }, { fromMs: 1, toMs: 2 });
+  assert.match(textIf(false), /wrote last/);
+  assert.doesNotMatch(textIf(true), /wrote last/);
+});
+
 test("the rescue report points out a volume of which the folders hold nothing", () => {
   const missing = [{ offsetBytes: 0, lengthBytes: 64 * MiB, loss: "unmapped" }] as const;
   const nowhere: VolumeFindings = { ...whole, dataBytes: 0, missing, freshness: incomplete };

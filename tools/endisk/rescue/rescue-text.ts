@@ -180,7 +180,8 @@ function freshnessText({ freshness, missing }: VolumeFindings, written: TimeRang
       return `${capital(others)}. If ${newer} newer data.${until}`;
     }
     case "incomplete":
-      return `${lossText(freshness)}${placesText(freshness)}${until}`;
+      // A brick may have run long after its replica fell behind, so its last write dates nothing.
+      return `${lossText(freshness)}${placesText(freshness)}${freshness.isOutdated ? "" : until}`;
   }
 }
 
