@@ -77,6 +77,8 @@ class TogetherRun {
   #mayRefuseUntilMs = 0;
   /** Whether the requests have at some time needed another brick, and none has been added since. */
   #isBrickOwed = false;
+  /** Whether a conversion has waited for a brick that was down or bypassed. */
+  #hasCodeMissedBrick = false;
 
   constructor(sites: TwoSites, seed: number, onLog: ((line: string) => void) | null) {
     this.#sites = sites;
@@ -167,14 +169,17 @@ class TogetherRun {
     const isCodeTooLate =
       this.#isBrickOwed &&
       jobs.some(({ kind, waitsFor }) => kind === "code" && waitsFor?.includes("add a brick"));
+    this.#hasCodeMissedBrick ||= jobs.some(
+      ({ kind, waitsFor = "" }) => kind === "code" && /(is|are) (down|bypassed)/.test(waitsFor),
+    );
     if (this.#isTooFull() || isCodeBlocked || isCodeTooLate) await this.#addBrick();
   }
 
   #isTooFull(): boolean {
     const { needed, stored } = dataShares(this.#sites.bern.cluster);
-    // Conversions wait for a drain, which may leave them no space.
-    const isFilledByDrain = "drain" in this.counts && stored >= noConversionShare;
-    const isTooFull = needed >= warningShare || isFilledByDrain;
+    // While conversions wait for a drain or a brick, copies may take the space that they need.
+    const hasCodeWaited = "drain" in this.counts || this.#hasCodeMissedBrick;
+    const isTooFull = needed >= warningShare || (hasCodeWaited && stored >= noConversionShare);
     if (isTooFull) this.#mayRefuseUntilMs = this.#sites.clock.nowMs + refusalLateMs;
     return isTooFull;
   }
