@@ -57,6 +57,16 @@ export class FaultAtlas {
   }
 
   #isInOrder(): boolean {
-    return this.#cluster.isWhole() && shortOfCopies(this.#cluster) === null;
+    const cluster = this.#cluster;
+    return cluster.isWhole() && !this.#reliesOnGoneBrick() && shortOfCopies(cluster) === null;
+  }
+
+  /** Whether a brick that is gone for good still counts as a voter or as a replica of a shard. */
+  #reliesOnGoneBrick(): boolean {
+    const { control } = this.#cluster.anyNode()!;
+    const replicas = control.state().shards.flatMap(({ members }) => members);
+    return [...control.members().voters, ...replicas].some((brick) =>
+      this.#cluster.gone.has(brick),
+    );
   }
 }

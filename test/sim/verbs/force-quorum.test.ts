@@ -217,3 +217,25 @@ test("a returning lost brick cannot expel a survivor that runs from an old disk 
   assert.equal(await cluster.answerTo(cluster.disk.askRead(2, 1)), "after");
   assert.deepEqual([...cluster.nodes.keys()], [2]);
 });
+
+test("with one voter lost and another reverted, force-quorum keeps every write", async () => {
+  const cluster = await SimCluster.start({ bricks: 4, copies: 3 });
+  const copy = copyDisk(cluster, 2);
+  await cluster.disk.writeText(1, 1, "after the image");
+  await cluster.until(() => isKnownToBeOld(cluster, copy));
+  cluster.dismiss(3);
+  cluster.crash(2);
+  copy.putOn();
+  cluster.start(2);
+  await cluster.run(30_000);
+  // Brick 2 has forgotten its votes, so it must not help to elect a leader.
+  for (const brick of [1, 2, 4]) {
+    const status = await cluster.at(brick).ask("GET /v1/status");
+    const advice = /Brick 2 started from an older copy.*`endisk force-quorum --lost 3`/;
+    assert.match(status.ok ? "" : status.fault.message, advice);
+  }
+  await forceAt(cluster, 2, [3]);
+  for (const brick of [1, 2, 4])
+    assert.equal(await cluster.disk.readText(brick, 1), "after the image");
+  await untilProblems(cluster, 1, []);
+});
