@@ -84,6 +84,14 @@ export const forkMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/map/replica/merge-plan.test.ts", [
     {
+      name: "fork: a view with only a damaged reporter is skipped",
+      file: "brick/map/replica/merge-plan.ts",
+      text: "      if (!sound.some((report) => bricks.includes(report.brick))) {",
+      instead: "      if (sound.length === 0) {",
+      scenario:
+        "if a view has only damaged replicas, recovery waits until all bricks have reported",
+    },
+    {
       name: "fork: a view that the chain omits needs no report",
       file: "brick/map/replica/merge-plan.ts",
       text: "areAllListed ? later : views",

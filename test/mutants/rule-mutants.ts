@@ -43,13 +43,6 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     scenario: "a replica with only recent writes never leads; the shard is unavailable, not empty",
   },
   {
-    name: "a recovery skips a view of the chain",
-    file: "brick/map/replica/merge-plan.ts",
-    text: "      if (!sound.some((report) => bricks.includes(report.brick))) {",
-    instead: "      if (sound.length === 0) {",
-    scenario: "a shard is not recovered if the only replica available belongs to an older view",
-  },
-  {
     name: "a recovery follows the oldest log",
     file: "brick/map/replica/merge-plan.ts",
     text: "a.accepted > b.accepted ||",
