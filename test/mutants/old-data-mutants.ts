@@ -91,6 +91,13 @@ const identities = inFile("test/sim/api/repeated-creates.test.ts", [
 
 const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
   {
+    name: "a recovery does not wait for bricks that may come back",
+    file: "control/membership/recovery.ts",
+    text: "(brick) => reports.has(brick) || isGivenUp(state, brick),",
+    instead: "(brick) => reports.has(brick) || isGivenUp(state, brick) || brick > 0,",
+    scenario: "a reverted brick does not lead its shard while the other replica is down",
+  },
+  {
     name: "an older copy from within the same boot is accepted",
     file: "control/membership/sighting.ts",
     text: "descendsFrom(own.lineage, seen)",

@@ -207,13 +207,6 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     scenario: "while a brick is down, new writes still get all their copies immediately",
   },
   {
-    name: "a recovery does not wait for bricks that may come back",
-    file: "control/membership/recovery.ts",
-    text: "(brick) => reports.has(brick) || isGivenUp(state, brick),",
-    instead: "(brick) => reports.has(brick) || isGivenUp(state, brick) || brick > 0,",
-    scenario: "a stale backup replica never leads; the shard is unavailable, not empty",
-  },
-  {
     name: "a view change restarts the transfer delay",
     file: "control/state/shards/shard-commands.ts",
     text: "    shortSinceMs: shard.shortSinceMs,\n",
