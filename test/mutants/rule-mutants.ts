@@ -43,6 +43,13 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     scenario: "a replica with only recent writes never leads; the shard is unavailable, not empty",
   },
   {
+    name: "a recovery skips the later views of the chain",
+    file: "brick/map/replica/merge-plan.ts",
+    text: "  const sound = reports.filter(",
+    instead: "  views = views.slice(0, 1);\n  const sound = reports.filter(",
+    scenario: "a shard is not recovered if the only replica available belongs to an older view",
+  },
+  {
     name: "a recovery follows the oldest log",
     file: "brick/map/replica/merge-plan.ts",
     text: "a.accepted > b.accepted ||",
@@ -205,6 +212,13 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     text: "if (staying.length + chosen.length >= wanted) break;",
     instead: "if (staying.length + chosen.length >= 1) break;",
     scenario: "while a brick is down, new writes still get all their copies immediately",
+  },
+  {
+    name: "the Raft leader plans a recovery from the oldest view alone",
+    file: "control/membership/recovery.ts",
+    text: "const chain = [...shard.chain, shard];",
+    instead: "const chain = [shard.chain[0] ?? shard];",
+    scenario: "a stale backup replica never leads; the shard is unavailable, not empty",
   },
   {
     name: "a view change restarts the transfer delay",
