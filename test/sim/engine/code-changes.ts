@@ -7,10 +7,12 @@ import { widthOf } from "../../../brick/cluster/volume-codes.ts";
 import { copyBytesOf } from "../../../brick/map/table/stored-parts.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import { raiseCause } from "../../../brick/upkeep/repair/raise-plan.ts";
 import type { Command } from "../../../control/state/commands.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { isCodingDone, misplacedFragment, readExtents } from "./code-watch.ts";
+import { lackOfCopies } from "./copies.ts";
 import type { DialGroup } from "./fault-dials.ts";
 import { patiently, rest, type Scene } from "./scene.ts";
 
@@ -24,7 +26,7 @@ const checkEveryMs = 500;
 /** All data must have their form within this time after the last fault. */
 const doneMsMax = 900_000;
 /** Garbage collection gets this long to make space, before full bricks excuse the coding. */
-const fullAfterMs = 60_000;
+export const fullAfterMs = 60_000;
 
 /** Whether data may rightly keep their form, because the bricks lack the space for another. */
 function isTooFull(state: ClusterState): boolean {
@@ -124,6 +126,21 @@ export class CodeChanges {
       const has = `grain ${grain} of branch ${branch} has k ${extent.dataFragments}`;
       this.#scene.violation(`coding is said to be done, but ${has}, not ${wanted}`);
     }
+  }
+
+  /**
+   * Whether all that the data lack are further copies, for which the bricks are too full, and
+   * status says so. Such a raise rightly waits (docs/internals/space.md).
+   */
+  async isRaiseBlocked(): Promise<boolean> {
+    const { cluster } = this.#scene;
+    const { number, control } = cluster.anyNode()!;
+    if (raiseCause(control.state()) === "" || !isTooFull(control.state())) return false;
+    if (lackOfCopies(cluster, 0, "copiesMade") !== null) return false;
+    const status = await cluster.at(number).api("GET /v1/status");
+    return status.health.problems
+      .flatMap((problem) => [problem, ...problem.effects])
+      .some(({ code }) => code === "code_blocked" || code === "copies_blocked");
   }
 
   /** Asks for any code. The cluster refuses those that it cannot carry. */

@@ -9,6 +9,8 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 
+type CopyGoal = "copies" | "copiesMade";
+
 /** Describes a shard without a primary or a missing chunk copy, or null. All bricks must be up. */
 export function shortOfCopies(cluster: SimCluster): string | null {
   return lackOfCopies(cluster) ?? lackOfPrimaries(cluster);
@@ -18,10 +20,15 @@ export function shortOfCopies(cluster: SimCluster): string | null {
  * Describes the first under-replicated extent in the shards that have a primary. Each extent must
  * have as many copies as its volume requires, on as many machines as have space, and at least on
  * `machinesMin`. A coded one must have all its fragments, and survive the loss of any machine.
+ * With `copiesMade`, a volume that is getting more copies needs only those that it had.
  */
-export function lackOfCopies(cluster: SimCluster, machinesMin = 0): string | null {
+export function lackOfCopies(
+  cluster: SimCluster,
+  machinesMin = 0,
+  goal: CopyGoal = "copies",
+): string | null {
   try {
-    return firstShort(cluster, machinesMin);
+    return firstShort(cluster, machinesMin, goal);
   } catch (error) {
     // The brick's index failed during the look-up.
     if (error instanceof BrickStopped) return error.message;
@@ -38,7 +45,7 @@ export function lackOfPrimaries(cluster: SimCluster): string | null {
   return led < shards.length ? `${led} of ${shards.length} shards are led` : null;
 }
 
-function firstShort(cluster: SimCluster, machinesMin: number): string | null {
+function firstShort(cluster: SimCluster, machinesMin: number, goal: CopyGoal): string | null {
   const { nodes, machines } = cluster;
   const state = cluster.anyNode()!.control.state();
   const branches = new Branches();
@@ -46,7 +53,7 @@ function firstShort(cluster: SimCluster, machinesMin: number): string | null {
     const { branch, grain, value } = entry;
     // Records that only snapshots and clones still use need their full number of copies too.
     const wanted = Math.min(
-      redundancyOf(branches, state, entry)?.copies ?? 0,
+      redundancyOf(branches, state, entry)?.[goal] ?? 0,
       cluster.bricks.length,
     );
     const apart = Math.min(wanted, Math.max(machinesMin, machines.open(state)));

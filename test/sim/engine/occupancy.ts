@@ -108,6 +108,16 @@ export class Occupancy {
     return this.#scene.cluster.world.complete(steps(), limitMs);
   }
 
+  /** Checks the data of the filler volume, and then frees all their space. */
+  async makeSpace(): Promise<void> {
+    const steps = async () => {
+      const wrong = await this.#ballast.check();
+      if (wrong !== null) this.#scene.violation(wrong);
+      await this.#trimTo(0);
+    };
+    await this.#scene.cluster.world.complete(steps(), limitMs);
+  }
+
   async #overwrite(): Promise<void> {
     const run = this.#ballast.chooseRun(this.#prng, this.#filledCount, overwriteBlocksMax);
     await this.#ballast.write(run);

@@ -3,7 +3,7 @@ import { type BrickNumber, MiB, sectorsPerGrain } from "../../../brick/sizes.ts"
 import { bootstrapDefault } from "../../../control/control.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { Client, type ClientCounts } from "./client.ts";
-import { type CodeChangeCounts, CodeChanges, coldAfterMsOf } from "./code-changes.ts";
+import { type CodeChangeCounts, CodeChanges, coldAfterMsOf, fullAfterMs } from "./code-changes.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
 import { Copier, type CopyArea } from "./copier.ts";
 import { missingOnPin, replicasThatDiffer, shortOfCopies } from "./copies.ts";
@@ -531,6 +531,7 @@ class Run {
   async #copiesMade(): Promise<void> {
     const { world } = this.#cluster;
     const endMs = world.clock.nowMs + copiesMsMax;
+    const helpMs = world.clock.nowMs + fullAfterMs;
     for (;;) {
       const { machines, bricks } = this.#cluster;
       const short =
@@ -542,6 +543,9 @@ class Run {
         this.#violation ??= `too few copies at the end: ${short}`;
         return;
       }
+      // The operator does what status advises. The further copies must then come.
+      const isBlocked = world.clock.nowMs >= helpMs && (await this.#codes?.isRaiseBlocked());
+      if (isBlocked) await this.#occupancy.makeSpace();
       await world.runFor(1000);
     }
   }
