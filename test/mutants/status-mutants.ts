@@ -174,6 +174,13 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "status is not OK while a link is broken",
     },
     {
+      name: "status: a brick that has had no lease since its start is not told",
+      file: "control/control.ts",
+      text: "Math.max(this.#lease.untilMs, this.#openedMs)",
+      instead: "(this.#lease.untilMs > this.#openedMs ? this.#lease.untilMs : nowMs)",
+      scenario: "status is not OK while a brick that has restarted cannot learn its shards' views",
+    },
+    {
       name: "status: data are always called safe",
       file: "control/api/admin/cluster-status.ts",
       text: "noLeader === undefined && isDataSafe(input, problems)",

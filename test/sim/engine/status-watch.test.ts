@@ -33,6 +33,11 @@ async function begin(copies = 2) {
   return { cluster, leader, gateway, other: cluster.otherThan(leader, gateway) };
 }
 
+/** The brick still sends keepalives, but its state goes stale. */
+function dropRaftMessagesTo(cluster: SimCluster, brick: number): void {
+  cluster.world.network.filter = (_from, to, { type }) => to !== brick || type !== messageType.raft;
+}
+
 test("status is not OK while a link is broken", async () => {
   const { cluster, gateway, other } = await begin();
   cluster.world.network.set(other, gateway, { cut: true });
@@ -47,9 +52,7 @@ test("status does not call data safe while its only copy is on a brick that is d
 
 test("status is not OK while a brick is up but cannot get a lease", async () => {
   const { cluster, leader, gateway } = await begin();
-  // Drop Raft messages to the gateway: it still sends keepalives, but its state goes stale.
-  cluster.world.network.filter = (_from, to, { type }) =>
-    to !== gateway || type !== messageType.raft;
+  dropRaftMessagesTo(cluster, gateway);
   await cluster.addVolume("news", "1".repeat(32));
   await watch(cluster);
   const [problem] = await problemsAt(cluster, leader);
@@ -57,6 +60,16 @@ test("status is not OK while a brick is up but cannot get a lease", async () => 
     problem!.what,
     `brick ${gateway} is up, but behind the cluster state and without a lease`,
   );
+  cluster.lose(null);
+  await untilProblems(cluster, gateway, []);
+});
+
+test("status is not OK while a brick that has restarted cannot learn its shards' views", async () => {
+  const { cluster, leader, gateway } = await begin(3);
+  dropRaftMessagesTo(cluster, gateway);
+  await cluster.reboot(gateway);
+  await watch(cluster);
+  assert.equal((await problemsAt(cluster, leader))[0]?.code, "brick_behind");
   cluster.lose(null);
   await untilProblems(cluster, gateway, []);
 });

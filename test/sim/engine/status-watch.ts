@@ -162,14 +162,20 @@ function mapBreaches(cluster: SimCluster): Map<string, Breach> {
     found.set(`${kind} ${name}`, { kind, what });
   const most = cluster.bricks.length;
   for (const [shard, { members }] of state.shards.entries()) {
-    const complete = running.flatMap((node) => {
+    const stored = running.flatMap((node) => {
       const replica = node.map.log.get(shard);
-      return replica?.view && isComplete(replica) ? [{ node, replica }] : [];
+      return replica && isComplete(replica) ? [{ node, replica }] : [];
     });
+    const complete = stored.filter(({ replica }) => replica.view);
     const has = `shard ${shard} has ${complete.length} complete replicas`;
-    if (complete.length < Math.min(Math.max(2, cluster.options.copies), most)) {
-      note(`${shard}`, "replicas", has);
-    }
+    const missing = Math.min(Math.max(2, cluster.options.copies), most) - complete.length;
+    // A member that has started has its replica, but may not know the view yet. Status reports
+    // that by the time since this start, so each start of such a member is timed anew.
+    const starts = stored
+      .filter(({ node, replica }) => !replica.view && members.includes(node.number))
+      .map(({ node }) => `${node.number}/${node.store.superblock.boot}`);
+    if (missing > starts.length) note(`${shard}`, "replicas", has);
+    else if (missing > 0) note(`${shard} after starts ${starts.sort()}`, "replicas", has);
     if (!running.some(({ number }) => members.includes(number)))
       note(`${shard}`, "unreadable", has);
     const primary = complete.find(
