@@ -70,6 +70,8 @@ export const greeting = z.discriminatedUnion("ask", [
     isServing: z.boolean(),
     /** Hosts wait for the resync. */
     isAwaited: z.boolean().optional(),
+    /** As in the primary's `MirrorRecord`. */
+    mayHaveReverted: z.boolean().optional(),
     session: sessionId,
     /** The ids of `MirrorRecord.lostMembers`. */
     lost: z.array(id128).max(snapshotVolumesMax).optional(),

@@ -143,7 +143,7 @@ export class PrimarySession {
   #newGreeting(): Follow {
     const served = this.#served;
     const { random, state } = served.deps;
-    const { term, role, epoch, settings } = this.#mirror;
+    const { term, role, epoch, settings, mayHaveReverted } = this.#mirror;
     served.sessionCount += 1;
     const newFec = () => ({ key: random(32).toString("hex"), tag: random(8).toString("hex") });
     return {
@@ -152,6 +152,7 @@ export class PrimarySession {
       term,
       isServing: role === "primary",
       isAwaited: this.#isAwaited(),
+      mayHaveReverted,
       session: [epoch, served.sessionCount],
       lost: this.#mirror.lostMembers?.map(({ id }) => id),
       fec: mirrorModes[settings.mode].hasFec ? newFec() : null,

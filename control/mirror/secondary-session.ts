@@ -1,7 +1,7 @@
 import type { VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { presentLosses } from "../../brick/cluster/losses.ts";
 import { type ByteRange, coveringRanges } from "../../brick/cluster/records/loss-records.ts";
-import { memberOf } from "../../brick/cluster/records/mirrors.ts";
+import { memberOf, voidBookmark } from "../../brick/cluster/records/mirrors.ts";
 import { isMarkedLost } from "../../brick/map/table/grain.ts";
 import { StreamReceiver } from "../../brick/mirror/link/stream-receiver.ts";
 import { faultText, MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
@@ -31,7 +31,11 @@ export async function acceptSession(
 ): Promise<Welcome> {
   const { deps, idAndEpoch } = served;
   const mirror = served.current();
-  const members = asked.volumes.flatMap(({ id }) => memberOf(mirror, id) ?? []);
+  // After a forced quorum at either site, nothing counts as unchanged, and all is asked for.
+  const isInDoubt = mirror.mayHaveReverted === true || asked.mayHaveReverted === true;
+  const members = asked.volumes
+    .flatMap(({ id }) => memberOf(mirror, id) ?? [])
+    .map((member) => (isInDoubt ? { ...member, bookmark: voidBookmark } : member));
   const gateways = served.gatewaysOf(members.map(({ uuid }) => uuid));
   const snapshot = await served.takeSnapshot();
   session.check();
@@ -54,7 +58,8 @@ export async function acceptSession(
   });
   const records = volumesOf(served, asked);
   const losses = records.map((volume, at) => lossesOf(served, volume, asked.volumes[at]!));
-  const wanted = losses.map((ofVolume) => {
+  const wanted = losses.map((ofVolume, at): ByteRange[] => {
+    if (isInDoubt) return [[0, records[at]!.sizeBytes]];
     const lost = ofVolume.flatMap(({ isNew, ranges }) => (isNew ? ranges : []));
     return coveringRanges(lost, wantedRangesMax);
   });
@@ -153,7 +158,8 @@ function receiveStream(
   const applier = new RecordApplier({
     ...{ clock, gateways, failed },
     endResync: async (sessionMs) => {
-      await commit(deps, { ...endResync(sessionMs), ...marks });
+      const hasLastCopy = marks.hasMarkedData || asked.mayHaveReverted === true;
+      await commit(deps, { ...endResync(sessionMs), ...marks, hasMarkedData: hasLastCopy });
       resynced();
       storedMs = committedMs = sessionMs;
       hasNewWrites = false;

@@ -152,6 +152,7 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
   );
   // A volume's first use may give it other shards, which only the lost voters would know.
   const unused = keptVolumes(state).filter(({ isNew }) => isNew);
+  const mirrors = Object.values(state.mirrors).filter(({ role }) => role === "primary");
   const names = (volumes: readonly { name: string }[]) => {
     const all = volumes.map(({ name }) => name);
     return listText(all, volumesNamedMax);
@@ -171,6 +172,11 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
     ...(unused.length > 0
       ? [
           `No survivor has heard that ${names(unused)} had been used. If a host wrote to such a volume, it may now read as empty, without an error.`,
+        ]
+      : []),
+    ...(mirrors.length > 0
+      ? [
+          `This site is the primary of ${mirrors.length === 1 ? "mirror" : "mirrors"} ${names(mirrors)}, so the secondary may have newer data. To go on with those, first run \`endisk mirror failover --force\` there. Or take a snapshot there, because it will follow this site again.`,
         ]
       : []),
     `Make sure that ${bricksText(lost)} cannot start again. Until a survivor reaches it, such a brick may serve old data to hosts. If it is only cut off, it stops for good once it is reached.`,

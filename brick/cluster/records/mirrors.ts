@@ -24,6 +24,8 @@ export interface MirrorRecord {
   readonly isProtected: boolean;
   /** Until a resync ends: the secondary has lost a volume or much data, or says so. */
   readonly isRefilling?: boolean;
+  /** From a forced quorum until a resync ends: this site may lack what the bookmarks rely on. */
+  readonly mayHaveReverted?: true;
   /** False at a secondary during a resync. */
   readonly isConsistent: boolean;
   /** The snapshot with the last consistent state of an inconsistent secondary, if it had one. */

@@ -113,8 +113,10 @@ function stateOf(record: MirrorRecord, view: Omit<Mirror, "state">): Mirror["sta
   if (isInFirstCopy(view)) return "first copy";
   if (view.protected === false) return "unprotected";
   if (isBehind(view)) return "behind";
-  // After `--compare-all`, a resync is due although it may not have begun.
-  const isDue = record.members.some(({ bookmark }) => bookmark?.branch === voidBookmark.branch);
+  // After `--compare-all` or a forced quorum, a resync is due although it may not have begun.
+  const isDue =
+    record.mayHaveReverted ||
+    record.members.some(({ bookmark }) => bookmark?.branch === voidBookmark.branch);
   // A demoted site keeps its bookmarks until a resync has undone what it wrote alone.
   const hasOwnWrites =
     record.role === "secondary" && record.members.some(({ bookmark }) => bookmark);

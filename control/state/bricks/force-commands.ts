@@ -14,6 +14,7 @@ import {
   logOnly,
   plainCommand,
 } from "../command-row.ts";
+import { withNewEpoch } from "../mirrors/mirror-rules.ts";
 import { withEach } from "../tables.ts";
 import { keysMax } from "../volumes/key-commands.ts";
 import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
@@ -26,6 +27,8 @@ import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
 const counterLeap = 1024;
 /** The key counter also skips a number for each key whose short domain it meets. */
 const keyDomainLeap = counterLeap + keysMax;
+/** A mirror's other site has seen the epochs of all the lost time, and refuses lower ones. */
+const epochLeap = 2 ** 24;
 
 export const forceCommands = {
   /** Removes the bricks that a forced quorum has left out. */
@@ -49,12 +52,12 @@ function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">):
     after = removeBrick(after, { type: "removeBrick", number, ...anyway }).state;
   }
   const { attachmentEpochNext, branchNext, brickNumberNext, keyDomainNext } = after;
-  return done({
+  after = {
     ...after,
     brickNumberNext: Math.max(brickNumberNext, ...left.map((number) => number + 1)),
     // Drop all attachments: shards may have seen newer ones that only the lost voters recorded.
     attachments: {},
-    attachmentEpochNext: attachmentEpochNext + counterLeap,
+    attachmentEpochNext: attachmentEpochNext + epochLeap,
     branchNext: branchNext + counterLeap,
     keyDomainNext: keyDomainNext + keyDomainLeap,
     volumes: withEach(after.volumes, inLaterGeneration),
@@ -62,7 +65,11 @@ function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">):
       ...inLaterGeneration(volume),
       attachment: null,
     })),
-  });
+  };
+  // The new epoch keeps a resync that began earlier from clearing the flag.
+  for (const mirror of Object.values(after.mirrors))
+    after = withNewEpoch(after, { ...mirror, mayHaveReverted: true }, undefined);
+  return done(after);
 }
 
 function inLaterGeneration<Volume extends VolumeRecord>(volume: Volume): Volume {

@@ -100,7 +100,7 @@ function changesOf(
     const fate = kept
       ? `snapshot ${kept.name} keeps what this site had there`
       : `no further snapshot keeps what this site had there, as ${lossSnapshotsMax} are the limit`;
-    changes.push(["mirror_data_marked", "critical", `has lost data at its primary; ${fate}`]);
+    changes.push(["mirror_data_marked", "critical", `may have lost data at its primary; ${fate}`]);
   }
   const dropped = uuidsOf(old).filter((uuid) => now.lostMembers?.some((it) => it.uuid === uuid));
   const lost = (command?.type === "followMirror" && command.loss?.uuids) || dropped;

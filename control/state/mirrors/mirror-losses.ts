@@ -27,7 +27,7 @@ const keptCharactersMax = 49;
 export interface Marks {
   /** Some of it was not marked before. */
   readonly hasNewMarks?: boolean | undefined;
-  /** The recovery snapshot has data there. */
+  /** The recovery snapshot has data there, or may have writes that a reverted primary has lost. */
   readonly hasMarkedData?: boolean | undefined;
 }
 

@@ -151,7 +151,7 @@ function endResync(
   });
   const consistent = { isConsistent: true, isSplitBrain: false, recovery: null, snapshot: null };
   const after = withNewConsistency(state, {
-    ...mirror,
+    ...compared(mirror),
     ...consistent,
     members,
     syncedMs,
@@ -185,7 +185,12 @@ function advanceBookmark(
     return { ...member, ...named, isCopied: true, bookmark: bookmarkOf(state, mirror, member) };
   });
   const synced = { isProtected, syncedMs, snapshot: null, isRefilling: false };
-  return withMirror(state, { ...mirror, ...synced, members });
+  return withMirror(state, { ...compared(mirror), ...synced, members });
+}
+
+/** The record after a resync, which has compared all data if this site may have reverted. */
+function compared({ mayHaveReverted: _done, ...mirror }: MirrorRecord): MirrorRecord {
+  return mirror;
 }
 
 /**

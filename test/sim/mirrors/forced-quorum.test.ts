@@ -1,0 +1,141 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { presentLosses } from "../../../brick/cluster/losses.ts";
+import type { MirrorMode } from "../../../brick/cluster/records/mirrors.ts";
+import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { mirrorViews } from "../../../control/health/mirrors/mirror-status.ts";
+import { apply } from "../../../control/state/cluster-machine.ts";
+import { checkState } from "../../../control/state/testing/check-state.ts";
+import { rot } from "../testing/bit-flips.ts";
+import { grainOf, keptAt } from "./testing/losses.ts";
+import { MirrorScene, name } from "./testing/mirror-scene.ts";
+import type { SimSite } from "./testing/two-sites.ts";
+
+/** After a forced quorum, a site may lack changes that the bookmarks have passed. */
+
+/** One grain each is overwritten, trimmed and first written. The last is far from the others. */
+const grains = [0, 2, (128 * MiB) / grainBytes];
+const zeros = Buffer.alloc(grainBytes);
+const older = Buffer.concat([grainOf("first"), grainOf("second"), zeros]);
+const newer = Buffer.concat([grainOf("overwritten"), zeros, grainOf("added")]);
+
+/** Brick 2 of the site misses changes, and is then all that is left of it. */
+async function leaveOutdatedBrick(mode: MirrorMode, where: "bern" | "oslo") {
+  const settings = mode === "remote-sync" ? { strict: true } : {};
+  const scene = await MirrorScene.begin(mode, settings, { bricks: 2, volumeBytes: 256 * MiB });
+  const { bern } = scene;
+  const { cluster } = scene[where];
+  await bern.write("data", 0, grainOf("first"));
+  await bern.write("data", 2 * grainBytes, grainOf("second"));
+  await passBookmark(scene);
+  await cluster.takeDown(2);
+  await bern.write("data", 0, grainOf("overwritten"));
+  await bern.unmap("data", 2 * grainBytes, grainBytes);
+  await bern.write("data", grains[2]! * grainBytes, grainOf("added"));
+  await passBookmark(scene);
+  cluster.dismiss(1);
+  cluster.start(2);
+  await cluster.run(15_000);
+  return scene;
+}
+
+async function passBookmark(scene: MirrorScene) {
+  await scene.untilInSync();
+  await scene.sites.run(15_000);
+}
+
+async function forceQuorum(site: SimSite) {
+  await site.cluster.at(2).api("POST /v1/force-quorum", { lost: [1], acceptLoss: true });
+  await site.cluster.until(() => site.state.bricks[1]!.status === "removed");
+  checkState(site.state);
+}
+
+async function assertBothHave(scene: MirrorScene, expected: Buffer, primary = scene.bern) {
+  await scene.untilInSync(primary);
+  for (const site of [scene.bern, scene.oslo]) {
+    const found = await site.readSnapshot(await scene.snapshot(site), "data", grains);
+    assert.ok(found.equals(expected), `${site.name} has other data`);
+    assert.equal(scene.record(site)!.mayHaveReverted, undefined);
+    assert.equal((await site.call("GET /v1/mirrors/{name}", { name })).state, "ok");
+  }
+}
+
+const modes = ["async", "remote-sync"] as const;
+const sites = ["bern", "oslo"] as const;
+
+test("a secondary that has reverted gets again what it had acknowledged", async () => {
+  for (const mode of modes) {
+    const scene = await leaveOutdatedBrick(mode, "oslo");
+    await forceQuorum(scene.oslo);
+    await assertBothHave(scene, newer);
+    assert.deepEqual(keptAt(scene.oslo), []);
+  }
+});
+
+test("the secondary follows a primary that has reverted, and keeps the lost writes", async () => {
+  for (const mode of modes) {
+    const scene = await leaveOutdatedBrick(mode, "bern");
+    const { bern, oslo } = scene;
+    await forceQuorum(bern);
+    await assertBothHave(scene, older);
+    assert.ok(newer.equals(await oslo.readSnapshot(keptAt(oslo)[0]!.id, "data", grains)));
+  }
+});
+
+test("a primary that has reverted after a forced failover gets the lost writes back", async () => {
+  const scene = await leaveOutdatedBrick("async", "bern");
+  const { bern, oslo } = scene;
+  const risks = await bern.cluster.at(2).ask("POST /v1/force-quorum", { lost: [1] });
+  assert.match(risks.ok ? "" : risks.fault.message, /primary of mirror db.*failover --force/);
+  await oslo.call("POST /v1/mirrors/{name}/failover", { name, force: true });
+  await forceQuorum(bern);
+  await scene.until(() => scene.record(bern)!.role === "fenced");
+  await scene.demote(bern);
+  await assertBothHave(scene, newer, oslo);
+});
+
+test("the comparison after a forced quorum outlasts a power cut of both sites", async () => {
+  for (const where of sites) {
+    const scene = await leaveOutdatedBrick("remote-sync", where);
+    await forceQuorum(scene[where]);
+    await scene.until(() => scene.report(scene.bern)?.resync != null);
+    for (const site of [scene.bern, scene.oslo]) {
+      const bricks = [...site.cluster.nodes.keys()];
+      site.crash(bricks);
+      for (const brick of bricks) site.cluster.start(brick);
+    }
+    await scene.sites.run(30_000);
+    await assertBothHave(scene, where === "bern" ? older : newer);
+  }
+});
+
+test("after a forced quorum, the secondary marks what the primary cannot read", async () => {
+  for (const where of sites) {
+    const scene = await leaveOutdatedBrick("async", where);
+    const { bern, oslo } = scene;
+    const [lost, kept] = where === "bern" ? ["first", "overwritten"] : ["overwritten", "first"];
+    await rot(bern.cluster, lost, [...bern.cluster.nodes.keys()]);
+    await forceQuorum(scene[where]);
+    await scene.untilInSync();
+    await scene.until(() => presentLosses(oslo.state, oslo.state.volumes.data!).length > 0);
+    assert.ok(grainOf(kept).equals(await oslo.readSnapshot(keptAt(oslo)[0]!.id, "data", [0])));
+  }
+});
+
+test("a resync that began before a forced quorum does not count as the comparison", async () => {
+  const scene = await MirrorScene.begin("async", {}, { bricks: 2 });
+  await scene.set({ compareAll: true });
+  await scene.until(() => !scene.record(scene.oslo)!.isConsistent);
+  const { id, epoch, session, syncedMs } = scene.record(scene.oslo)!;
+  const forced = apply(scene.oslo.state, { type: "expelBricks", bricks: [1] }).state;
+  const late = apply(forced, { type: "endResync", id, epoch, session, syncedMs }).state;
+  assert.equal(late.mirrors[id]!.mayHaveReverted, true);
+});
+
+test("a mirror is not ok after a forced quorum, and has an epoch beyond the lost time", async () => {
+  const scene = await MirrorScene.begin("async", {}, { bricks: 2 });
+  const { id, epoch, syncedMs } = scene.record(scene.bern)!;
+  const { state } = apply(scene.bern.state, { type: "expelBricks", bricks: [1] });
+  assert.equal(mirrorViews({ state, stats: new Map(), wallMs: syncedMs })[0]!.state, "resyncing");
+  assert.ok(state.mirrors[id]!.epoch > epoch + 1_000_000);
+});
