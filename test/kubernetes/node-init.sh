@@ -44,6 +44,9 @@ socat -t 600 TCP-LISTEN:2222,fork,reuseaddr 'EXEC:sh /run/shell' &
 
 containerd --log-level warn >/var/log/containerd.log 2>&1 &
 until [ -S /run/containerd/containerd.sock ]; do sleep 0.5; done
-kubelet --config /etc/kubelet.json --kubeconfig /etc/kubeconfig --node-ip "10.0.0.$NUMBER" \
-  --node-labels "role=${NODE%-*}" --housekeeping-interval 10m >/var/log/kubelet.log 2>&1 &
+# The kubelet ends if containerd is slow to answer at first, and relies on being started again.
+until kubelet --config /etc/kubelet.json --kubeconfig /etc/kubeconfig --node-ip "10.0.0.$NUMBER" \
+  --node-labels "role=${NODE%-*}" --housekeeping-interval 10m; do
+  sleep 1
+done >/var/log/kubelet.log 2>&1 &
 wait
