@@ -176,7 +176,7 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
       : []),
     ...(mirrors.length > 0
       ? [
-          `This site is the primary of ${mirrors.length === 1 ? "mirror" : "mirrors"} ${names(mirrors)}, so the secondary may have newer data. To go on with those, first run \`endisk mirror failover --force\` there. Or take a snapshot there, because it will follow this site again.`,
+          `This site is the primary of ${mirrors.length === 1 ? "mirror" : "mirrors"} ${names(mirrors)}, so the secondary may have data that are lost here. To go on with those, first run \`endisk mirror failover --force\` there. Otherwise take a snapshot there: it will follow this site again, and lose the same data.`,
         ]
       : []),
     `Make sure that ${bricksText(lost)} cannot start again. Until a survivor reaches it, such a brick may serve old data to hosts. If it is only cut off, it stops for good once it is reached.`,
