@@ -158,8 +158,9 @@ function receiveStream(
   const applier = new RecordApplier({
     ...{ clock, gateways, failed },
     endResync: async (sessionMs) => {
-      const hasLastCopy = marks.hasMarkedData || asked.mayHaveReverted === true;
-      await commit(deps, { ...endResync(sessionMs), ...marks, hasMarkedData: hasLastCopy });
+      const { hasNewMarks, hasMarkedData } = marks;
+      const hasLastCopy = hasMarkedData || asked.mayHaveReverted === true;
+      await commit(deps, { ...endResync(sessionMs), hasNewMarks, hasLastCopy });
       resynced();
       storedMs = committedMs = sessionMs;
       hasNewWrites = false;

@@ -266,8 +266,8 @@ export const mirrorMutants: readonly Mutant[] = [
     {
       name: "forced quorum: the last copy of lost writes is overwritten",
       file: "control/mirror/secondary-session.ts",
-      text: "marks.hasMarkedData || asked.mayHaveReverted === true",
-      instead: "marks.hasMarkedData",
+      text: "hasMarkedData || asked.mayHaveReverted === true",
+      instead: "hasMarkedData",
       scenario: "the secondary follows a primary that has reverted, and keeps the lost writes",
     },
     {
@@ -294,9 +294,30 @@ export const mirrorMutants: readonly Mutant[] = [
     {
       name: "forced quorum: the mirror keeps its epoch",
       file: "control/state/bricks/force-commands.ts",
-      text: "withNewEpoch(after, { ...mirror, mayHaveReverted: true }, undefined)",
-      instead: "{ ...after, mirrors: { [mirror.id]: { ...mirror, mayHaveReverted: true } } }",
+      text: "withNewEpoch(state, { ...mirror, mayHaveReverted: true }, holderOf(state, mirror))",
+      instead: "{ ...state, mirrors: { [mirror.id]: { ...mirror, mayHaveReverted: true } } }",
       scenario: "a resync that began before a forced quorum does not count as the comparison",
+    },
+    {
+      name: "forced quorum: an expelled brick keeps the writes that it was sent",
+      file: "control/state/bricks/force-commands.ts",
+      text: 'role !== "primary"',
+      instead: "false",
+      scenario: "a secondary gets the writes that the primary has sent to an expelled brick",
+    },
+    {
+      name: "forced quorum: a failover counts on from the reverted term",
+      file: "control/state/mirrors/mirror-session-commands.ts",
+      text: "mirror.mayHaveReverted ? termLeap : 0",
+      instead: "0",
+      scenario: "a reverted site that takes over outranks a primary whose term it has missed",
+    },
+    {
+      name: "forced quorum: the site with the older data takes over unforced",
+      file: "control/mirror/mirror-admin.ts",
+      text: "mirror.mayHaveReverted && other.term > term",
+      instead: "false",
+      scenario: "a site that has lost its own failover is told to fail over at the other one",
     },
   ]),
 ];

@@ -6,14 +6,10 @@ import {
   isRemoved,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { MirrorRecord } from "../../../brick/cluster/records/mirrors.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
-import {
-  brickNumber,
-  type CommandIn,
-  leaderCommand,
-  logOnly,
-  plainCommand,
-} from "../command-row.ts";
+import { brickNumber, type CommandIn, leaderCommand, plainCommand } from "../command-row.ts";
+import { holderOf } from "../mirrors/mirror-commands.ts";
 import { withNewEpoch } from "../mirrors/mirror-rules.ts";
 import { withEach } from "../tables.ts";
 import { keysMax } from "../volumes/key-commands.ts";
@@ -33,8 +29,8 @@ const epochLeap = 2 ** 24;
 export const forceCommands = {
   /** Removes the bricks that a forced quorum has left out. */
   expelBricks: leaderCommand(expelBricks, { bricks: z.array(brickNumber).max(1024).readonly() }),
-  /** Logs that an expelled brick has run again. */
-  noteExpelled: plainCommand(logOnly, { number: brickNumber }),
+  /** Logs that an expelled brick has run again, and makes the mirrors that follow compare all. */
+  noteExpelled: plainCommand(noteExpelled, { number: brickNumber }),
 };
 type CommandOf<Type> = CommandIn<typeof forceCommands, Type>;
 
@@ -66,10 +62,22 @@ function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">):
       attachment: null,
     })),
   };
-  // The new epoch keeps a resync that began earlier from clearing the flag.
-  for (const mirror of Object.values(after.mirrors))
-    after = withNewEpoch(after, { ...mirror, mayHaveReverted: true }, undefined);
-  return done(after);
+  return done(Object.values(after.mirrors).reduce(withRevertedMirror, after));
+}
+
+/**
+ * A primary may have taken the expelled brick for this site, and sent it writes that it will not
+ * send again. The reverse cannot happen, because a secondary refuses the older epoch.
+ */
+function noteExpelled(state: ClusterState): Applied {
+  const following = Object.values(state.mirrors).filter(({ role }) => role !== "primary");
+  // A copy of the state, or no event would be derived.
+  return done(following.reduce(withRevertedMirror, { ...state }));
+}
+
+/** The new epoch keeps a resync that began earlier from clearing the flag. */
+function withRevertedMirror(state: ClusterState, mirror: MirrorRecord): ClusterState {
+  return withNewEpoch(state, { ...mirror, mayHaveReverted: true }, holderOf(state, mirror));
 }
 
 function inLaterGeneration<Volume extends VolumeRecord>(volume: Volume): Volume {

@@ -95,7 +95,7 @@ function changesOf(
   if (now.isSplitBrain && !old.isSplitBrain) {
     changes.push(["mirror_split_brain", "critical", "has had two primaries; demote one of them"]);
   }
-  if (command?.type === "endResync" && command.hasMarkedData && !old.isConsistent) {
+  if (command?.type === "endResync" && command.hasLastCopy && !old.isConsistent) {
     const kept = snapshotById(state, old.recovery ?? "");
     const fate = kept
       ? `snapshot ${kept.name} keeps what this site had there`

@@ -27,18 +27,18 @@ const keptCharactersMax = 49;
 export interface Marks {
   /** Some of it was not marked before. */
   readonly hasNewMarks?: boolean | undefined;
-  /** The recovery snapshot has data there, or may have writes that a reverted primary has lost. */
-  readonly hasMarkedData?: boolean | undefined;
+  /** The recovery snapshot has what the primary lacks: data there, or writes before a revert. */
+  readonly hasLastCopy?: boolean | undefined;
 }
 
 /** Has the marks reported, and keeps the snapshot that the resync has just deleted if needed. */
 export function withMarks(
   state: ClusterState,
-  { hasNewMarks, hasMarkedData }: Marks,
+  { hasNewMarks, hasLastCopy }: Marks,
   recovery: SnapshotRecord | undefined,
 ): ClusterState {
   const after = hasNewMarks ? withLossCheckDue(state) : state;
-  if (!hasMarkedData || recovery === undefined) return after;
+  if (!hasLastCopy || recovery === undefined) return after;
   if (isAtLossLimit(state, Object.keys(recovery.volumes))) return after;
   const kept = { ...recovery, name: `${lossPrefix}${recovery.id.slice(0, 8)}` };
   return { ...after, snapshots: [...after.snapshots, kept] };

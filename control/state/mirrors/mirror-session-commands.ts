@@ -30,6 +30,9 @@ import { sessionId } from "./mirror-schema.ts";
  * each names what it relies on, and is refused once that has changed.
  */
 
+/** A reverted site may have missed failovers, and must still outrank the old primary. */
+const termLeap = 1000;
+
 const served = { id: id128, epoch: counter };
 const atRevision = { ...served, revision: counter };
 const withSnapshot = { ...atRevision, snapshot: id128 };
@@ -72,7 +75,7 @@ export const mirrorSessionCommands = {
     session: sessionId,
     syncedMs: counter,
     hasNewMarks: z.boolean().optional(),
-    hasMarkedData: z.boolean().optional(),
+    hasLastCopy: z.boolean().optional(),
   }),
   /** The secondary has acknowledged all writes of the snapshot, which becomes the bookmark. */
   advanceBookmark: plainCommand(whileCurrent(advanceBookmark), {
@@ -216,7 +219,8 @@ function promoteMirror(state: ClusterState, mirror: MirrorRecord): ClusterState 
     return { ...member, bookmark: member.bookmark ?? own };
   });
   // The sites use alternate terms, so that two primaries never have the same one.
-  const term = mirror.term + (mirror.term % 2 === Number(mirror.isCreator) ? 2 : 1);
+  const known = mirror.term + (mirror.mayHaveReverted ? termLeap : 0);
+  const term = known + (known % 2 === Number(mirror.isCreator) ? 2 : 1);
   const promoted: MirrorRecord = {
     ...mirror,
     ...{ role: "primary", term, members, task: null, isProtected: false },

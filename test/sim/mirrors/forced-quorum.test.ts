@@ -39,12 +39,38 @@ async function leaveOutdatedBrick(mode: MirrorMode, where: "bern" | "oslo") {
   return scene;
 }
 
-async function passBookmark(scene: MirrorScene) {
-  await scene.untilInSync();
+/** Brick 2 of oslo misses planned failovers to these sites, and is then all that is left of it. */
+async function missFailovers(...targets: ("bern" | "oslo")[]) {
+  const scene = await MirrorScene.begin("async", {}, { bricks: 2, volumeBytes: 256 * MiB });
+  const { cluster } = scene.oslo;
+  await passBookmark(scene);
+  await cluster.takeDown(2);
+  for (const target of targets) {
+    const site = scene[target];
+    await site.call("POST /v1/mirrors/{name}/failover", { name });
+    await scene.until(() => scene.record(site)!.role === "primary");
+    await site.write("data", 0, grainOf("overwritten"));
+    await site.write("data", grains[2]! * grainBytes, grainOf("added"));
+    await passBookmark(scene, site);
+  }
+  cluster.dismiss(1);
+  cluster.start(2);
+  await cluster.run(15_000);
+  return scene;
+}
+
+async function passBookmark(scene: MirrorScene, primary = scene.bern) {
+  await scene.untilInSync(primary);
   await scene.sites.run(15_000);
 }
 
+/** `site.state` is the one with the highest version, which may be from the lost time. */
+function forgetLostTime(site: SimSite) {
+  site.state = { ...site.state, version: 0 };
+}
+
 async function forceQuorum(site: SimSite) {
+  forgetLostTime(site);
   await site.cluster.at(2).api("POST /v1/force-quorum", { lost: [1], acceptLoss: true });
   await site.cluster.until(() => site.state.bricks[1]!.status === "removed");
   checkState(site.state);
@@ -120,6 +146,55 @@ test("after a forced quorum, the secondary marks what the primary cannot read", 
     await scene.until(() => presentLosses(oslo.state, oslo.state.volumes.data!).length > 0);
     assert.ok(grainOf(kept).equals(await oslo.readSnapshot(keptAt(oslo)[0]!.id, "data", [0])));
   }
+});
+
+test("a secondary gets the writes that the primary has sent to an expelled brick", async () => {
+  for (const mode of modes) {
+    const scene = await MirrorScene.begin(mode, {}, { bricks: 2, volumeBytes: 256 * MiB });
+    const { bern, oslo } = scene;
+    const { cluster } = oslo;
+    cluster.world.isBug = ({ reason, cause }) =>
+      cause !== "power" && !String(reason).includes("was given up by");
+    await passBookmark(scene);
+    cluster.crash(1);
+    await scene.sites.run(15_000);
+    await forceQuorum(oslo);
+    await passBookmark(scene);
+
+    cluster.crash(2);
+    cluster.start(1);
+    await bern.write("data", 0, grainOf("overwritten"));
+    await bern.write("data", grains[2]! * grainBytes, grainOf("added"));
+    const writtenMs = bern.cluster.node(1).platform.clock.wallMs();
+    await scene.until(() => scene.record(bern)!.syncedMs > writtenMs);
+    cluster.start(2);
+    await scene.until(() => !cluster.nodes.has(1));
+    forgetLostTime(oslo);
+    await scene.sites.run(15_000);
+    await assertBothHave(scene, newer);
+  }
+});
+
+test("a reverted site that takes over outranks a primary whose term it has missed", async () => {
+  const scene = await missFailovers("oslo", "bern");
+  const { bern, oslo } = scene;
+  bern.crash([1, 2]);
+  await forceQuorum(oslo);
+  await oslo.call("POST /v1/mirrors/{name}/failover", { name, force: true });
+  await scene.until(() => scene.record(oslo)!.role === "primary");
+  await bern.restart();
+  await scene.until(() => [bern, oslo].some((site) => scene.record(site)!.role === "fenced"));
+  assert.equal(scene.record(oslo)!.role, "primary");
+});
+
+test("a site that has lost its own failover is told to fail over at the other one", async () => {
+  const scene = await missFailovers("oslo");
+  const { bern, oslo } = scene;
+  await forceQuorum(oslo);
+  const refused = await oslo.cluster.at(2).ask("POST /v1/mirrors/{name}/failover", { name });
+  assert.match(refused.ok ? "" : refused.fault.message, /the other site has newer data/);
+  await bern.call("POST /v1/mirrors/{name}/failover", { name });
+  await assertBothHave(scene, newer);
 });
 
 test("a resync that began before a forced quorum does not count as the comparison", async () => {
