@@ -20,6 +20,8 @@ const fileName = "expelled";
 const noticeEveryMs = 1000;
 /** How long a stopping brick waits for its last messages to be sent. */
 const sendMs = 50;
+/** What is heard this soon after a report comes from a brick that is stopping. */
+const stopMsMax = 3 * noticeEveryMs;
 /** An expelled brick that keeps running is reported at this interval. */
 const reportEveryMs = 10 * 60_000;
 
@@ -98,9 +100,11 @@ export class Expulsion {
     }
     const nowMs = platform.clock.nowMs();
     for (const brick of this.#heard) {
+      const sinceMs = nowMs - (this.#reportedMs.get(brick) ?? Number.NEGATIVE_INFINITY);
+      // A brick that has run on may have taken a mirror's writes, so its report only waits.
+      if (sinceMs < stopMsMax) this.#heard.delete(brick);
+      if (sinceMs < reportEveryMs) continue;
       this.#heard.delete(brick);
-      if (nowMs < (this.#reportedMs.get(brick) ?? Number.NEGATIVE_INFINITY) + reportEveryMs)
-        continue;
       this.#reportedMs.set(brick, nowMs);
       void report(brick).then((isNoted) => {
         if (isNoted) return;

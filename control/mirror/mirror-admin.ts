@@ -178,9 +178,9 @@ export class MirrorAdmin {
     const other = await askSite(this.#deps, site, { ask: "obstacles", id, term }).catch(faultText);
     if (typeof other === "string") return { why: `${other}; if that site is lost, use --force` };
     if (other.role === null) return { why: "the other site has no such mirror; use --force" };
-    if (other.role === "secondary" && mirror.mayHaveReverted && other.term > term) {
+    if (other.role === "secondary" && mirror.mayHaveReverted && other.term >= term) {
       return {
-        why: "the forced quorum has taken this site back to before a failover, so the other site has newer data; fail over there, or give them up with --force",
+        why: "the quorum was forced here, so the other site may have newer data; fail over there, or give them up with --force",
       };
     }
     if (other.role === "secondary" || (role === "secondary" && other.role === "fenced"))

@@ -64,7 +64,7 @@ export async function acceptSession(
     return coveringRanges(lost, wantedRangesMax);
   });
   const names = records.map(({ name }) => name);
-  served.drain = receiveStream(served, session, asked, gateways, () => {
+  served.drain = receiveStream(served, session, asked, gateways, isInDoubt, () => {
     served.askedLosses = new Set(losses.flat().map(({ key }) => key));
     void endWhenOutdated(served, session, asked, names).catch((error) =>
       session.end(faultText(error)),
@@ -103,7 +103,7 @@ function lossesOf(served: ServedMirror, volume: VolumeRecord, there: Follow["vol
   });
 }
 
-/** Makes the primary begin a new session once this site has lost data, or has other names. */
+/** Makes the primary begin a new session once this site may lack data, or has other names. */
 async function endWhenOutdated(
   served: ServedMirror,
   session: MirrorSession,
@@ -117,7 +117,8 @@ async function endWhenOutdated(
     await pauseFor(served.deps.clock, reviewEveryMs);
     if (session.endReason !== null) return;
     await alignVolumes(served.deps, served.current().site, asked);
-    if (volumesOf(served, asked).some(isOutdated)) session.end("");
+    if (served.current().mayHaveReverted || volumesOf(served, asked).some(isOutdated))
+      session.end("");
   }
 }
 
@@ -130,6 +131,7 @@ function receiveStream(
   session: MirrorSession,
   asked: Follow,
   gateways: readonly Gateway[],
+  isCompared: boolean,
   resynced: () => void,
 ): () => Promise<void> {
   const { deps, idAndEpoch, counts } = served;
@@ -160,7 +162,7 @@ function receiveStream(
     endResync: async (sessionMs) => {
       const { hasNewMarks, hasMarkedData } = marks;
       const hasLastCopy = hasMarkedData || asked.mayHaveReverted === true;
-      await commit(deps, { ...endResync(sessionMs), hasNewMarks, hasLastCopy });
+      await commit(deps, { ...endResync(sessionMs), isCompared, hasNewMarks, hasLastCopy });
       resynced();
       storedMs = committedMs = sessionMs;
       hasNewWrites = false;

@@ -294,16 +294,55 @@ export const mirrorMutants: readonly Mutant[] = [
     {
       name: "forced quorum: the mirror keeps its epoch",
       file: "control/state/bricks/force-commands.ts",
-      text: "withNewEpoch(state, { ...mirror, mayHaveReverted: true }, holderOf(state, mirror))",
-      instead: "{ ...state, mirrors: { [mirror.id]: { ...mirror, mayHaveReverted: true } } }",
+      text: "withNewEpoch(after, { ...mirror, task, mayHaveReverted: true }, undefined)",
+      instead: "withMirror(after, { ...mirror, task, mayHaveReverted: true })",
       scenario: "a resync that began before a forced quorum does not count as the comparison",
     },
     {
       name: "forced quorum: an expelled brick keeps the writes that it was sent",
       file: "control/state/bricks/force-commands.ts",
-      text: 'role !== "primary"',
-      instead: "false",
+      text: 'mirror.role !== "secondary" && mirror.term === 1',
+      instead: "mirror.term === 1",
       scenario: "a secondary gets the writes that the primary has sent to an expelled brick",
+    },
+    {
+      name: "forced quorum: a new primary ignores what an expelled brick was sent",
+      file: "control/state/bricks/force-commands.ts",
+      text: " && mirror.term === 1",
+      instead: "",
+      scenario:
+        "a site that has taken over without the writes of an expelled brick has them kept aside",
+    },
+    {
+      name: "forced quorum: a failover of the lost time happens again",
+      file: "control/state/bricks/force-commands.ts",
+      text: "? null : mirror.task",
+      instead: "? mirror.task : mirror.task",
+      scenario: "a forced quorum cancels a failover that may have ended in the lost time",
+    },
+    {
+      name: "forced quorum: a running resync counts as the comparison",
+      file: "control/state/mirrors/mirror-session-commands.ts",
+      text: "isCompared ? compared(mirror) : mirror",
+      instead: "compared(mirror)",
+      scenario:
+        "a session that is open when an expelled brick is heard is followed by a comparison",
+    },
+    {
+      name: "forced quorum: an open session delays the comparison for ever",
+      file: "control/mirror/secondary-session.ts",
+      text: "served.current().mayHaveReverted ||",
+      instead: "",
+      scenario:
+        "a session that is open when an expelled brick is heard is followed by a comparison",
+    },
+    {
+      name: "forced quorum: hearing of an expelled brick drops queued writes",
+      file: "control/state/bricks/force-commands.ts",
+      text: "withMirror(after, { ...mirror, mayHaveReverted: true, revision: mirror.revision + 1 })",
+      instead:
+        "withNewEpoch(after, { ...mirror, mayHaveReverted: true }, after.attachments[mirror.members[0].uuid])",
+      scenario: "hearing of an expelled brick drops no write that the secondary has yet to store",
     },
     {
       name: "forced quorum: a failover counts on from the reverted term",
@@ -315,9 +354,18 @@ export const mirrorMutants: readonly Mutant[] = [
     {
       name: "forced quorum: the site with the older data takes over unforced",
       file: "control/mirror/mirror-admin.ts",
-      text: "mirror.mayHaveReverted && other.term > term",
+      text: "mirror.mayHaveReverted && other.term >= term",
       instead: "false",
       scenario: "a site that has lost its own failover is told to fail over at the other one",
+    },
+  ]),
+  ...inFile("test/sim/verbs/force-quorum.test.ts", [
+    {
+      name: "forced quorum: an expelled brick that runs on is forgotten",
+      file: "control/membership/expulsion.ts",
+      text: "if (sinceMs < stopMsMax) this",
+      instead: "this",
+      scenario: "an expelled brick that runs on after its report is reported again",
     },
   ]),
 ];

@@ -24,7 +24,10 @@ export interface MirrorRecord {
   readonly isProtected: boolean;
   /** Until a resync ends: the secondary has lost a volume or much data, or says so. */
   readonly isRefilling?: boolean;
-  /** From a forced quorum until a resync ends: this site may lack what the bookmarks rely on. */
+  /**
+   * This site may lack what the bookmarks rely on. Set by a forced quorum, and when an expelled
+   * brick has run again. Cleared once a resync has compared all data.
+   */
   readonly mayHaveReverted?: true;
   /** False at a secondary during a resync. */
   readonly isConsistent: boolean;

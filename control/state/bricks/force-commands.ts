@@ -6,11 +6,9 @@ import {
   isRemoved,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import type { MirrorRecord } from "../../../brick/cluster/records/mirrors.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { brickNumber, type CommandIn, leaderCommand, plainCommand } from "../command-row.ts";
-import { holderOf } from "../mirrors/mirror-commands.ts";
-import { withNewEpoch } from "../mirrors/mirror-rules.ts";
+import { withMirror, withNewEpoch } from "../mirrors/mirror-rules.ts";
 import { withEach } from "../tables.ts";
 import { keysMax } from "../volumes/key-commands.ts";
 import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
@@ -29,7 +27,7 @@ const epochLeap = 2 ** 24;
 export const forceCommands = {
   /** Removes the bricks that a forced quorum has left out. */
   expelBricks: leaderCommand(expelBricks, { bricks: z.array(brickNumber).max(1024).readonly() }),
-  /** Logs that an expelled brick has run again, and makes the mirrors that follow compare all. */
+  /** Logs that an expelled brick has run again, and makes mirrors compare all data. */
   noteExpelled: plainCommand(noteExpelled, { number: brickNumber }),
 };
 type CommandOf<Type> = CommandIn<typeof forceCommands, Type>;
@@ -62,22 +60,28 @@ function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">):
       attachment: null,
     })),
   };
-  return done(Object.values(after.mirrors).reduce(withRevertedMirror, after));
+  for (const mirror of Object.values(after.mirrors)) {
+    // A failover may have ended in the lost time, and must not happen again with older data.
+    const task =
+      mirror.task === "failover" || mirror.task === "forcedFailover" ? null : mirror.task;
+    after = withNewEpoch(after, { ...mirror, task, mayHaveReverted: true }, undefined);
+  }
+  return done(after);
 }
 
 /**
  * A primary may have taken the expelled brick for this site, and sent it writes that it will not
- * send again. The reverse cannot happen, because a secondary refuses the older epoch.
+ * send again. That cannot happen to a site that has always been the primary. The epoch stays,
+ * because a new one would drop what the secondary has received but not yet stored.
  */
 function noteExpelled(state: ClusterState): Applied {
-  const following = Object.values(state.mirrors).filter(({ role }) => role !== "primary");
   // A copy of the state, or no event would be derived.
-  return done(following.reduce(withRevertedMirror, { ...state }));
-}
-
-/** The new epoch keeps a resync that began earlier from clearing the flag. */
-function withRevertedMirror(state: ClusterState, mirror: MirrorRecord): ClusterState {
-  return withNewEpoch(state, { ...mirror, mayHaveReverted: true }, holderOf(state, mirror));
+  let after = { ...state };
+  for (const mirror of Object.values(state.mirrors)) {
+    if (mirror.mayHaveReverted || (mirror.role !== "secondary" && mirror.term === 1)) continue;
+    after = withMirror(after, { ...mirror, mayHaveReverted: true, revision: mirror.revision + 1 });
+  }
+  return done(after);
 }
 
 function inLaterGeneration<Volume extends VolumeRecord>(volume: Volume): Volume {

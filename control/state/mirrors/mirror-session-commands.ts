@@ -74,6 +74,8 @@ export const mirrorSessionCommands = {
     ...served,
     session: sessionId,
     syncedMs: counter,
+    /** The resync has compared all data. */
+    isCompared: z.boolean().optional(),
     hasNewMarks: z.boolean().optional(),
     hasLastCopy: z.boolean().optional(),
   }),
@@ -146,15 +148,16 @@ function beginResync(state: ClusterState, mirror: MirrorRecord): ClusterState {
 function endResync(
   state: ClusterState,
   mirror: MirrorRecord,
-  { syncedMs, ...marks }: Precondition & Marks & { syncedMs: number },
+  command: Precondition & Marks & { syncedMs: number; isCompared?: boolean | undefined },
 ): ClusterState {
+  const { syncedMs, isCompared, ...marks } = command;
   if (mirror.isConsistent) return withMirror(state, { ...mirror, syncedMs });
   const members = mirror.members.map(({ adoption: _done, ...member }) => {
     return { ...member, isCopied: true, bookmark: null };
   });
   const consistent = { isConsistent: true, isSplitBrain: false, recovery: null, snapshot: null };
   const after = withNewConsistency(state, {
-    ...compared(mirror),
+    ...(isCompared ? compared(mirror) : mirror),
     ...consistent,
     members,
     syncedMs,

@@ -59,6 +59,33 @@ async function missFailovers(...targets: ("bern" | "oslo")[]) {
   return scene;
 }
 
+/** Oslo's quorum is forced. Later its lost brick 1 runs while brick 2 is off, and takes writes. */
+async function writeToExpelledBrick(mode: MirrorMode) {
+  const scene = await MirrorScene.begin(mode, {}, { bricks: 2, volumeBytes: 256 * MiB });
+  const { bern, oslo } = scene;
+  const { cluster } = oslo;
+  cluster.world.isBug = ({ reason, cause }) =>
+    cause !== "power" && !String(reason).includes("was given up by");
+  await passBookmark(scene);
+  cluster.crash(1);
+  await scene.sites.run(15_000);
+  await forceQuorum(oslo);
+  await passBookmark(scene);
+  cluster.crash(2);
+  cluster.start(1);
+  await bern.write("data", 0, grainOf("overwritten"));
+  await bern.write("data", grains[2]! * grainBytes, grainOf("added"));
+  const writtenMs = bern.cluster.node(1).platform.clock.wallMs();
+  await scene.until(() => scene.record(bern)!.syncedMs > writtenMs);
+  return scene;
+}
+
+async function untilExpelledStops(scene: MirrorScene) {
+  await scene.until(() => !scene.oslo.cluster.nodes.has(1));
+  forgetLostTime(scene.oslo);
+  await scene.sites.run(15_000);
+}
+
 async function passBookmark(scene: MirrorScene, primary = scene.bern) {
   await scene.untilInSync(primary);
   await scene.sites.run(15_000);
@@ -88,6 +115,7 @@ async function assertBothHave(scene: MirrorScene, expected: Buffer, primary = sc
 
 const modes = ["async", "remote-sync"] as const;
 const sites = ["bern", "oslo"] as const;
+const expelledHeard = { type: "noteExpelled", number: 9 } as const;
 
 test("a secondary that has reverted gets again what it had acknowledged", async () => {
   for (const mode of modes) {
@@ -150,28 +178,65 @@ test("after a forced quorum, the secondary marks what the primary cannot read", 
 
 test("a secondary gets the writes that the primary has sent to an expelled brick", async () => {
   for (const mode of modes) {
-    const scene = await MirrorScene.begin(mode, {}, { bricks: 2, volumeBytes: 256 * MiB });
-    const { bern, oslo } = scene;
-    const { cluster } = oslo;
-    cluster.world.isBug = ({ reason, cause }) =>
-      cause !== "power" && !String(reason).includes("was given up by");
-    await passBookmark(scene);
-    cluster.crash(1);
-    await scene.sites.run(15_000);
-    await forceQuorum(oslo);
-    await passBookmark(scene);
-
-    cluster.crash(2);
-    cluster.start(1);
-    await bern.write("data", 0, grainOf("overwritten"));
-    await bern.write("data", grains[2]! * grainBytes, grainOf("added"));
-    const writtenMs = bern.cluster.node(1).platform.clock.wallMs();
-    await scene.until(() => scene.record(bern)!.syncedMs > writtenMs);
-    cluster.start(2);
-    await scene.until(() => !cluster.nodes.has(1));
-    forgetLostTime(oslo);
-    await scene.sites.run(15_000);
+    const scene = await writeToExpelledBrick(mode);
+    scene.oslo.cluster.start(2);
+    await untilExpelledStops(scene);
     await assertBothHave(scene, newer);
+  }
+});
+
+test("a site that has taken over without the writes of an expelled brick has them kept aside", async () => {
+  const scene = await writeToExpelledBrick("async");
+  const { bern, oslo } = scene;
+  oslo.cluster.crash(1);
+  oslo.cluster.start(2);
+  forgetLostTime(oslo);
+  await scene.sites.run(20_000);
+  await oslo.call("POST /v1/mirrors/{name}/failover", { name });
+  await passBookmark(scene, oslo);
+  oslo.cluster.start(1);
+  await untilExpelledStops(scene);
+  await assertBothHave(scene, Buffer.concat([zeros, zeros, zeros]), oslo);
+  assert.ok(newer.equals(await bern.readSnapshot(keptAt(bern)[0]!.id, "data", grains)));
+});
+
+test("a session that is open when an expelled brick is heard is followed by a comparison", async () => {
+  const scene = await MirrorScene.begin("remote-sync", {}, { bricks: 2 });
+  const { oslo } = scene;
+  await scene.set({ compareAll: true });
+  await scene.until(() => !scene.record(oslo)!.isConsistent);
+  const { id, epoch, session, syncedMs } = scene.record(oslo)!;
+  const noted = apply(oslo.state, expelledHeard).state;
+  const ended = apply(noted, { type: "endResync", id, epoch, session, syncedMs }).state;
+  assert.equal(ended.mirrors[id]!.mayHaveReverted, true);
+
+  await scene.untilInSync();
+  await oslo.run((node) => node.control.submit(expelledHeard));
+  await scene.until(() => scene.record(oslo)!.mayHaveReverted === true);
+  await scene.until(() => !scene.record(oslo)!.mayHaveReverted);
+});
+
+test("hearing of an expelled brick drops no write that the secondary has yet to store", async () => {
+  const scene = await MirrorScene.begin("network-sync", {}, { bricks: 2 });
+  const { bern, oslo } = scene;
+  for (const brick of [1, 2]) oslo.cluster.world.machine(brick).disk.dials.slowness = 50;
+  const places = Array.from({ length: 80 }, (_, at) => 8 * at);
+  for (const place of places) await scene.good("write", place);
+  bern.crash();
+  assert.ok(scene.report(oslo)!.queuedBytes > 0);
+  await oslo.run((node) => node.control.submit(expelledHeard));
+  await scene.failOver(oslo, true);
+  const image = await scene.imageOf(oslo);
+  assert.equal(places.filter((place) => image[place]).length, places.length);
+});
+
+test("a forced quorum cancels a failover that may have ended in the lost time", async () => {
+  const scene = await MirrorScene.begin("async", {}, { bricks: 2 });
+  const { id } = scene.record(scene.oslo)!;
+  for (const task of ["failover", "forcedFailover"] as const) {
+    const asked = apply(scene.oslo.state, { type: "setMirrorTask", id, task }).state;
+    assert.equal(asked.mirrors[id]!.task, task);
+    assert.equal(apply(asked, { type: "expelBricks", bricks: [1] }).state.mirrors[id]!.task, null);
   }
 });
 
@@ -192,7 +257,7 @@ test("a site that has lost its own failover is told to fail over at the other on
   const { bern, oslo } = scene;
   await forceQuorum(oslo);
   const refused = await oslo.cluster.at(2).ask("POST /v1/mirrors/{name}/failover", { name });
-  assert.match(refused.ok ? "" : refused.fault.message, /the other site has newer data/);
+  assert.match(refused.ok ? "" : refused.fault.message, /the other site may have newer data/);
   await bern.call("POST /v1/mirrors/{name}/failover", { name });
   await assertBothHave(scene, newer);
 });
@@ -203,7 +268,8 @@ test("a resync that began before a forced quorum does not count as the compariso
   await scene.until(() => !scene.record(scene.oslo)!.isConsistent);
   const { id, epoch, session, syncedMs } = scene.record(scene.oslo)!;
   const forced = apply(scene.oslo.state, { type: "expelBricks", bricks: [1] }).state;
-  const late = apply(forced, { type: "endResync", id, epoch, session, syncedMs }).state;
+  const ended = { id, epoch, session, syncedMs, isCompared: true };
+  const late = apply(forced, { type: "endResync", ...ended }).state;
   assert.equal(late.mirrors[id]!.mayHaveReverted, true);
 });
 

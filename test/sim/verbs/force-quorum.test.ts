@@ -188,7 +188,7 @@ test("an old majority that returns after force-quorum is expelled and reported",
   );
 });
 
-test("if both sides of a partition force a quorum, both report a split brain", async () => {
+async function forceBothSides(): Promise<SimCluster> {
   const cluster = await SimCluster.start({ copies: 3 });
   cluster.crash(3);
   cluster.isolate(1);
@@ -196,8 +196,21 @@ test("if both sides of a partition force a quorum, both report a split brain", a
   await forceAt(cluster, 1, [2, 3]);
   await forceAt(cluster, 2, [1, 3]);
   cluster.heal();
+  return cluster;
+}
+
+test("if both sides of a partition force a quorum, both report a split brain", async () => {
+  const cluster = await forceBothSides();
   for (const brick of [1, 2])
     await untilProblems(cluster, brick, ["too_few_bricks", "split_brain"]);
+});
+
+test("an expelled brick that runs on after its report is reported again", async () => {
+  const cluster = await forceBothSides();
+  await cluster.run(30_000);
+  cluster.crash(1);
+  await cluster.run(11 * 60_000);
+  assert.equal(eventTexts(cluster, "split_brain").length, 2);
 });
 
 test("a returning lost brick cannot expel a survivor that runs from an old disk image", async () => {
