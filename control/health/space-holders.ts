@@ -1,6 +1,7 @@
 import { keptVolumes } from "../../brick/cluster/cluster-state.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { counted, listText } from "../state/counted-text.ts";
+import { adoptionPrefix, demotionPrefix, lossPrefix } from "../state/values.ts";
 import { domainWithSurplus } from "./bricks/domain-problems.ts";
 import type { HealthInput } from "./health-input.ts";
 
@@ -18,6 +19,8 @@ export interface SpaceHolders {
 
 /** The most volumes that one message lists by name. */
 const namedMax = 3;
+/** The snapshots that keep what a mirror has overwritten. */
+const lastCopyPrefixes = [lossPrefix, demotionPrefix, adoptionPrefix];
 
 /** Describes what holds space. `mapped` has the written bytes per branch (volume history line). */
 export function spaceHolders(
@@ -109,9 +112,14 @@ function heldBySnapshots(
       bytes === 0 || !isExact ? "" : `: ${sizeText(bytes)} that the volume no longer has`;
     return `${name} (${listText(snapshots)}${size})`;
   });
+  const lastCopies = state.snapshots
+    .map(({ name }) => name)
+    .filter((name) => lastCopyPrefixes.some((prefix) => name.startsWith(prefix)));
+  const usual =
+    "a trim frees nothing that a snapshot holds: `endisk snapshot list` shows what deleting each would free; what several share is freed with the last";
+  const caution = `${listText(lastCopies)} may have the only copy of data that a mirror has overwritten`;
   return {
     what: `snapshots hold data of ${texts.join(", ")}`,
-    advice:
-      "a trim frees nothing that a snapshot holds: `endisk snapshot list` shows what deleting each would free; what several share is freed with the last",
+    advice: lastCopies.length === 0 ? usual : `${usual}; ${caution}`,
   };
 }

@@ -345,6 +345,20 @@ export const mirrorMutants: readonly Mutant[] = [
       scenario: "hearing of an expelled brick drops no write that the secondary has yet to store",
     },
     {
+      name: "forced quorum: status offers the last copy for deletion",
+      file: "control/health/space-holders.ts",
+      text: "lastCopies.length === 0",
+      instead: "true",
+      scenario: "the secondary follows a primary that has reverted, and keeps the lost writes",
+    },
+    {
+      name: "forced quorum: a reverted primary blames the secondary",
+      file: "control/health/mirrors/mirror-status.ts",
+      text: 'role === "primary" && record.mayHaveReverted',
+      instead: "false",
+      scenario: "a primary that has reverted does not say that the secondary has lost data",
+    },
+    {
       name: "forced quorum: a failover counts on from the reverted term",
       file: "control/state/mirrors/mirror-session-commands.ts",
       text: "mirror.mayHaveReverted ? termLeap : 0",

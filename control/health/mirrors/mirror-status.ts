@@ -156,6 +156,8 @@ function atRiskText(record: MirrorRecord, lagMs: number | null): string {
   const promised = settings.mode === "network-sync" ? "almost no" : "no";
   const recent = `the writes of the last ${durationText(Math.max(1000, lagMs))}`;
   if (members.some(({ isCopied }) => !isCopied)) return `${recent}, and volumes not yet copied`;
+  // A reverted primary makes the secondary ask for all data, although that has lost none.
+  if (role === "primary" && record.mayHaveReverted) return recent;
   if (record.isRefilling) return `${recent}, and what the secondary says that it has lost`;
   if (!isSynchronous(settings.mode)) return recent;
   // Only the primary knows whether it has begun to answer without the secondary.

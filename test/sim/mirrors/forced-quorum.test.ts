@@ -4,6 +4,8 @@ import { presentLosses } from "../../../brick/cluster/losses.ts";
 import type { MirrorMode } from "../../../brick/cluster/records/mirrors.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { mirrorViews } from "../../../control/health/mirrors/mirror-status.ts";
+import { spaceHolders } from "../../../control/health/space-holders.ts";
+import { healthyInput } from "../../../control/health/testing/healthy-input.ts";
 import { apply } from "../../../control/state/cluster-machine.ts";
 import { checkState } from "../../../control/state/testing/check-state.ts";
 import { rot } from "../testing/bit-flips.ts";
@@ -132,7 +134,11 @@ test("the secondary follows a primary that has reverted, and keeps the lost writ
     const { bern, oslo } = scene;
     await forceQuorum(bern);
     await assertBothHave(scene, older);
-    assert.ok(newer.equals(await oslo.readSnapshot(keptAt(oslo)[0]!.id, "data", grains)));
+    const [kept] = keptAt(oslo);
+    assert.ok(newer.equals(await oslo.readSnapshot(kept!.id, "data", grains)));
+    const mapped = new Map([[oslo.state.volumes.data!.branch, grainBytes]]);
+    const { advice } = spaceHolders({ ...healthyInput(), state: oslo.state }, mapped);
+    assert.match(advice, new RegExp(`${kept!.name} may have the only copy`));
   }
 });
 
@@ -279,4 +285,12 @@ test("a mirror is not ok after a forced quorum, and has an epoch beyond the lost
   const { state } = apply(scene.bern.state, { type: "expelBricks", bricks: [1] });
   assert.equal(mirrorViews({ state, stats: new Map(), wallMs: syncedMs })[0]!.state, "resyncing");
   assert.ok(state.mirrors[id]!.epoch > epoch + 1_000_000);
+});
+
+test("a primary that has reverted does not say that the secondary has lost data", async () => {
+  const scene = await leaveOutdatedBrick("async", "bern");
+  await forceQuorum(scene.bern);
+  await scene.until(() => scene.record(scene.bern)!.isRefilling === true);
+  const [view] = mirrorViews({ state: scene.bern.state, stats: new Map(), wallMs: 0 });
+  assert.match(view!.atRisk, /^the writes of the last [^,]*$/);
 });
