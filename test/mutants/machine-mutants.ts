@@ -119,6 +119,13 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "if a disk moves to the machine with its other copies, the copies are spread again",
     },
     {
+      name: "machines: crowded fragments are tried only once",
+      file: "brick/upkeep/repair/raise-plan.ts",
+      text: "return isCrowded ? ",
+      instead: "return isCrowded && false ? ",
+      scenario: "fragments that share a machine are spread once another machine is back",
+    },
+    {
       name: "machines: status does not know of chunks on one machine",
       file: "brick/upkeep/repair/repair.ts",
       text: " || areTogether(state, left, copies);",
@@ -454,6 +461,13 @@ export const machineMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("brick/upkeep/repair/repair-plan.test.ts", [
+    {
+      name: "full machines: repair cannot tell whether all or none have space",
+      file: "brick/upkeep/repair/repair-plan.ts",
+      text: '"enough"',
+      instead: '""',
+      scenario: "repair walks restart whenever bricks get the space to spread copies",
+    },
     {
       name: "full machines: a surplus copy ends a drain early",
       file: "brick/cluster/placement/redundancy.ts",

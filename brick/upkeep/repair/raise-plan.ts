@@ -11,7 +11,7 @@ import { codeObstacle } from "../../cluster/volume-codes.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { copyBytesOf, partBytesOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import { planFragmentRepairs } from "./fragment-plan.ts";
+import { lacksFragments, planFragmentRepairs } from "./fragment-plan.ts";
 import { planRepairs, type RepairTask } from "./repair-plan.ts";
 
 /**
@@ -35,8 +35,8 @@ export function isBeingRaised(wanted: RecordRedundancy): boolean {
   return wanted.copiesMade < wanted.copies || wanted.coded.copiesMade < wanted.coded.copies;
 }
 
-/** A raise that repair does not carry out now. */
-export interface DeferredRaise {
+/** A raise, or the move of a fragment out of a crowded failure domain, that has to wait. */
+export interface DeferredTask {
   /** The bytes that no brick can take. 0 if the chunk is left to the coder or to repair. */
   readonly blockedBytes: number;
 }
@@ -64,7 +64,7 @@ export function planRedundancy(
   wanted: RecordRedundancy,
   { grain, extents }: { grain: number; extents: readonly Extent[] },
   isLeftToCoder: (extent: Extent) => boolean,
-): (RepairTask | DeferredRaise | "stuck")[] {
+): (RepairTask | DeferredTask | "stuck")[] {
   const extent = extents.reduce((a, b) => (b.holders.length < a.holders.length ? b : a));
   const plan = (copies: number, mayTake?: (brick: BrickNumber) => boolean) =>
     extent.dataFragments === undefined
@@ -72,7 +72,12 @@ export function planRedundancy(
       : planFragmentRepairs(state, copies, grain, extent, mayTake);
   const { copies, copiesMade } = copiesFor(wanted, extent);
   const repairs = plan(copiesMade);
-  if (work === "repair") return repairs;
+  if (work === "repair") {
+    // `spreadCause` counts the domains that copies need. Fragments need more, so they are retried.
+    const mayBeCrowded = repairs.length === 0 && extent.dataFragments !== undefined;
+    const isCrowded = mayBeCrowded && lacksFragments(state, copiesMade, extent);
+    return isCrowded ? [{ blockedBytes: partBytesOf(extent) }] : repairs;
+  }
   if (copiesMade === copies || repairs.some((task) => task !== "stuck")) {
     return repairs.map(() => ({ blockedBytes: 0 }));
   }

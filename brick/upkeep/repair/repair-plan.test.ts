@@ -10,7 +10,7 @@ import type { BrickRecord, BrickStatus, ClusterState } from "../../cluster/clust
 import { type Extent, zeroKey } from "../../map/table/grain.ts";
 import { Prng } from "../../platform/prng.ts";
 import { type BrickNumber, GiB } from "../../sizes.ts";
-import { planRepairs, type RepairTask, repairCause } from "./repair-plan.ts";
+import { planRepairs, type RepairTask, repairCause, spreadCause } from "./repair-plan.ts";
 
 const addresses = { peerAddress: "", portalAddress: "", apiAddress: "" };
 
@@ -259,6 +259,23 @@ test("copies on one machine are spread to others if possible, and pinned copies 
   assert.equal(spread("aaabb", [1, 2, 3]), "aab");
   assert.equal(spread("aaabb", [1, 2, 4]), undefined);
   assert.equal(spread("aaabbc", [1, 2, 3]), "abc");
+});
+
+test("repair walks restart whenever bricks get the space to spread copies", () => {
+  for (const machines of ["aab", "aabb", "aabbc", "aaabcd"]) {
+    // Each bit of `at` says whether one brick is full.
+    const states = Array.from({ length: 2 ** machines.length }, (_, at) => {
+      const bricks = [...machines].map((_, bit): Facts => {
+        return { status: "up", full: (at & (1 << bit)) !== 0 };
+      });
+      return withLayout(stateOf(...bricks), machines);
+    });
+    const waiting = states.filter((state) => plan(state, [1, 2]) === null).map(spreadCause);
+    assert.ok(waiting.length > 0);
+    for (const state of states.filter((state) => plan(state, [1, 2]) !== null)) {
+      assert.ok(!waiting.includes(spreadCause(state)), spreadCause(state));
+    }
+  }
 });
 
 test("a draining brick keeps the only copy on a second machine, and lost ones are still made", () => {

@@ -62,7 +62,8 @@ export function spreadCause(state: ClusterState): string {
     const open = domains.filter((bricks) => bricks.some(takesNew));
     const text = (some: typeof domains) =>
       some.map((bricks) => bricks.map(({ number }) => number).join("+")).join();
-    return `${text(domains)};${open.length < Math.min(domains.length, replicasWanted(state)) ? text(open) : ""}`;
+    const areEnough = open.length >= Math.min(domains.length, replicasWanted(state));
+    return `${text(domains)};${areEnough ? "enough" : text(open)}`;
   });
   return texts.join(";");
 }

@@ -2,7 +2,7 @@ import { holdersMax } from "../../map/table/grain.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { nextCountMs } from "../gc/grain-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
-import type { DeferredRaise } from "./raise-plan.ts";
+import type { DeferredTask } from "./raise-plan.ts";
 import type { RepairTask } from "./repair-plan.ts";
 
 /** The delay before repeating a walk that could not repair everything. */
@@ -50,7 +50,7 @@ export class RepairWalk extends ShardWalk {
   #short = new Shortage();
   /** Extents that cannot be repaired until more bricks are up, or have space. */
   #stuck = 0;
-  /** The raises (raise-plan.ts) that the last scan has deferred. They do not count as short. */
+  /** The tasks (raise-plan.ts) that the last scan has deferred. They do not count as short. */
   deferred = noneDeferred();
   #foundDeferred = noneDeferred();
   #begunMs = 0;
@@ -170,7 +170,7 @@ export class RepairWalk extends ShardWalk {
     else this.#found.add(task, 1);
   }
 
-  noteDeferred({ blockedBytes }: DeferredRaise, branch: number): void {
+  noteDeferred({ blockedBytes }: DeferredTask, branch: number): void {
     this.#foundDeferred.count += 1;
     this.#foundDeferred.blockedBytes += blockedBytes;
     this.#foundDeferred.branches.add(branch);

@@ -14,7 +14,7 @@ import { shortOfCopies } from "../engine/copies.ts";
 import type { SimClusterOptions } from "../sim-cluster.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { writeUntil } from "../testing/busy-host.ts";
-import { liveExtents, protect, startForCodes, verifyAll } from "../testing/codes.ts";
+import { grainCount, liveExtents, protect, startForCodes, verifyAll } from "../testing/codes.ts";
 import { copiesOf } from "../testing/replication.ts";
 import { eventTexts } from "../testing/status.ts";
 
@@ -228,6 +228,31 @@ test("a disk that moves to another rack leaves nothing twice on its new machine"
     cluster.crash(stays, moves);
     await verifyAll(cluster);
   }
+});
+
+test("fragments that share a machine are spread once another machine is back", async () => {
+  const cluster = await startForCodes({ machines: [..."abcde"] });
+  await protect(cluster, { dataFragments: 2 });
+  // The primary must stay, because a new one scans anyway.
+  const { primary } = cluster.shard();
+  const { holders } = liveExtents(cluster).find((extent) => extent.holders.includes(primary))!;
+  const moves = holders.find((brick) => brick !== primary)!;
+  const away = cluster.bricks.filter((brick) => !holders.includes(brick));
+  const { machines } = cluster;
+  const apartCount = () =>
+    liveExtents(cluster).filter((extent) => machines.count(extent.holders) === 3).length;
+  for (const brick of away) await cluster.takeDown(brick);
+  cluster.crash(moves);
+  machines.names[moves - 1] = machines.of(primary);
+  await cluster.boot(moves);
+  await cluster.run(20_000);
+  assert.ok(apartCount() < grainCount);
+  await cluster.boot(...away);
+  await cluster.poll(() => apartCount() === grainCount);
+  assert.equal(cluster.shard().primary, primary);
+  await untilApart(cluster);
+  cluster.crash(primary, moves);
+  await verifyAll(cluster);
 });
 
 test("with fewer racks than copies, each copy gets a machine of its own", async () => {
