@@ -121,8 +121,8 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "machines: crowded fragments are tried only once",
       file: "brick/upkeep/repair/raise-plan.ts",
-      text: "return isCrowded ? ",
-      instead: "return isCrowded && false ? ",
+      text: "return isWaiting ? ",
+      instead: "return isWaiting && false ? ",
       scenario: "fragments that share a machine are spread once another machine is back",
     },
     {

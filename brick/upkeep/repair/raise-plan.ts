@@ -57,6 +57,16 @@ export function isRaisedByCoder(
   return copyBytesOf(extent) >= codedBytesMin && codeObstacle(state, code) === null;
 }
 
+/**
+ * Whether a coded chunk without a task could be spread if more bricks were up or had space. It must
+ * be retried, because `spreadCause` counts only the failure domains that copies need.
+ */
+function awaitsDomain(state: ClusterState, copies: number, extent: Extent): boolean {
+  const { dataFragments } = extent;
+  if (dataFragments === undefined || !lacksFragments(state, copies, extent)) return false;
+  return codeObstacle(state, { copies, dataFragments }) === null;
+}
+
 /** Plans the repair or the raise of the chunk that all these extents name. */
 export function planRedundancy(
   work: "repair" | "raise",
@@ -73,10 +83,8 @@ export function planRedundancy(
   const { copies, copiesMade } = copiesFor(wanted, extent);
   const repairs = plan(copiesMade);
   if (work === "repair") {
-    // `spreadCause` counts the domains that copies need. Fragments need more, so they are retried.
-    const mayBeCrowded = repairs.length === 0 && extent.dataFragments !== undefined;
-    const isCrowded = mayBeCrowded && lacksFragments(state, copiesMade, extent);
-    return isCrowded ? [{ blockedBytes: partBytesOf(extent) }] : repairs;
+    const isWaiting = repairs.length === 0 && awaitsDomain(state, copiesMade, extent);
+    return isWaiting ? [{ blockedBytes: partBytesOf(extent) }] : repairs;
   }
   if (copiesMade === copies || repairs.some((task) => task !== "stuck")) {
     return repairs.map(() => ({ blockedBytes: 0 }));

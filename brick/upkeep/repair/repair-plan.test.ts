@@ -10,6 +10,7 @@ import type { BrickRecord, BrickStatus, ClusterState } from "../../cluster/clust
 import { type Extent, zeroKey } from "../../map/table/grain.ts";
 import { Prng } from "../../platform/prng.ts";
 import { type BrickNumber, GiB } from "../../sizes.ts";
+import { planRedundancy } from "./raise-plan.ts";
 import { planRepairs, type RepairTask, repairCause, spreadCause } from "./repair-plan.ts";
 
 const addresses = { peerAddress: "", portalAddress: "", apiAddress: "" };
@@ -276,6 +277,19 @@ test("repair walks restart whenever bricks get the space to spread copies", () =
       assert.ok(!waiting.includes(spreadCause(state)), spreadCause(state));
     }
   }
+});
+
+test("crowded fragments are deferred only if the cluster has the machines for their code", () => {
+  const made = { copies: 2, copiesMade: 2 };
+  const extents = [{ ...extentAt([1, 2, 3]), dataFragments: 2 } as const];
+  const tasksOn = (machines: string) => {
+    const state = withLayout(stateOf("up", "up", "up", "down"), machines);
+    const wanted = { ...made, coded: made, pins: [] };
+    return planRedundancy("repair", state, wanted, { grain: 7, extents }, () => false);
+  };
+  assert.match(JSON.stringify(tasksOn("aabc")), /^\[\{"blockedBytes":\d+\}\]$/);
+  assert.deepEqual(tasksOn("aabb"), []);
+  assert.deepEqual(tasksOn("abcd"), []);
 });
 
 test("a draining brick keeps the only copy on a second machine, and lost ones are still made", () => {

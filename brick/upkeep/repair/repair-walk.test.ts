@@ -160,6 +160,18 @@ test("a shard that waits for the coder is scanned again soon after a change", ()
   assert(walk.isDue(retryMs));
 });
 
+test("shards with deferred tasks take turns with each other and with stuck ones", () => {
+  const ranks = [true, false, true].map((isDeferred, atMs) => {
+    const walk = new RepairWalk();
+    walk.begin(0);
+    if (isDeferred) walk.noteDeferred({ blockedBytes: 4096 }, 1);
+    else walk.noteShort("stuck");
+    walk.finish(atMs);
+    return walk.rank;
+  });
+  assert.ok(ranks[0]! < ranks[1]! && ranks[1]! < ranks[2]!);
+});
+
 test("the rescans of stuck shards take turns after all repairs, until the view changes", () => {
   const scanned = (found: RepairTask | "stuck", atMs: number) => {
     const walk = new RepairWalk();

@@ -206,10 +206,10 @@ export class RepairWalk extends ShardWalk {
       this.repeatBy(nowMs);
       return;
     }
-    // Stuck shards come last, and take turns. Their scans could keep all repairs from running.
-    if (this.#stuck > 0) this.rank = cleanRank + nowMs;
     if (this.left === 0) this.rank = cleanRank;
     else this.#rescanMs = Math.min(this.#rescanMs, nowMs + stuckRetryMs);
+    // Waiting shards come last, and take turns. Their scans could keep all repairs from running.
+    if (this.#stuck > 0 || (this.left === 0 && count > 0)) this.rank = cleanRank + nowMs;
     this.repeatBy(Math.max(this.#rescanMs, nowMs + this.#backoffMs));
     this.#backoffMs = Math.min(stuckRetryMsMax, 2 * (this.#backoffMs || stuckRetryMs));
   }
