@@ -14,7 +14,14 @@ import { faultRound, inflict } from "./faults-io.ts";
 import { HostDisk } from "./host-disk-io.ts";
 import { latencyAt, type RunRecord, type SiteName, siteNames } from "./record.ts";
 import { sampleSite } from "./sample-io.ts";
-import { judgeFullness, judgeGrowth, judgeHealth, judgePauses, type Verdict } from "./verdicts.ts";
+import {
+  judgeFullness,
+  judgeGrowth,
+  judgeHealth,
+  judgePauses,
+  judgeSpaceLeft,
+  type Verdict,
+} from "./verdicts.ts";
 
 /**
  * Short tests miss leaks, and faults that need several features and a used disk. So a database
@@ -42,6 +49,8 @@ const sampleEveryMs = 10_000;
 const minutesPerRound = 90;
 const faultEveryMsMin = 60_000;
 const backupEverySecondsMin = 300;
+/** The time that garbage collection gets to free what the deleted snapshots have kept. */
+const spaceReturnMs = 240_000;
 /** The limit for steps that move the whole volume. */
 const copyMsMax = 3_600_000;
 
@@ -87,6 +96,7 @@ export class Endurance {
     const loadFails = load.then(({ output }) => Promise.reject(new Error(`pgbench: ${output}`)));
     await Promise.race([loadFails, this.#endure()]);
     const backup = await Promise.race([loadFails, this.#backUp()]);
+    await Promise.race([loadFails, this.#checkSpaceReturns()]);
     await Promise.race([loadFails, this.#waitForMirror()]);
 
     this.#say("killing the primary site and its host");
@@ -220,6 +230,27 @@ export class Endurance {
     const askedMs = Date.now();
     const made = await this.#endisk(this.#clusters.primary, "backup create db --json");
     return { askedMs, id: JSON.parse(made).items[0].id as string };
+  }
+
+  /**
+   * A snapshot keeps more space as it ages, which looks like a leak. So all are deleted, under load
+   * and without a restart, and then only the data may be left.
+   */
+  async #checkSpaceReturns(): Promise<void> {
+    const { primary } = this.#clusters;
+    this.#say("deleting the schedules and their snapshots");
+    await this.#endisk(primary, "backup schedule db --off");
+    await this.#endisk(primary, "snapshot schedule --volume db --off");
+    const { items } = await primary.callApi("GET /v1/snapshots", {});
+    for (const { name } of items.filter(({ scheduled }) => scheduled)) {
+      await this.#endisk(primary, "snapshot delete", name);
+    }
+    // Garbage collection hurries only for a snapshot that was taken by hand.
+    await this.#endisk(primary, "snapshot create last --volume db");
+    await this.#endisk(primary, "snapshot delete last");
+    const deletedMs = Date.now();
+    await this.#sampleUntil(deletedMs + spaceReturnMs);
+    this.note(judgeSpaceLeft(this.record, deletedMs));
   }
 
   /** A mirror that is not strict has every acknowledged write only while it is protected. */

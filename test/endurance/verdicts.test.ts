@@ -2,7 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { drawRun } from "./charts.ts";
 import { parseTransactions, type RunRecord, type SiteSample, siteNames } from "./record.ts";
-import { judgeFullness, judgeGrowth, judgeHealth, judgeHistory, judgePauses } from "./verdicts.ts";
+import {
+  judgeFullness,
+  judgeGrowth,
+  judgeHealth,
+  judgeHistory,
+  judgePauses,
+  judgeSpaceLeft,
+} from "./verdicts.ts";
 
 const transactions = parseTransactions("0 1 9000 0 7 500 1000\n1 1 20 0 8 0 0\n0 2 30 0 99 0 0\n");
 const steady = { memoryBytes: 1000, openFiles: 100, openSegments: 50 };
@@ -80,6 +87,19 @@ test("more open segments fail a run only in the brick that is never restarted", 
     return judgeGrowth(runWith((minute) => ({ [part]: use(minute) }))).every(({ holds }) => holds);
   };
   assert.deepEqual([holdsIn("oldest"), holdsIn("all")], [false, true]);
+});
+
+test("a run fails if used space stays above the data once the snapshots are deleted", () => {
+  const holdsWith = (lowMinute: number, usedBytes: number) =>
+    judgeSpaceLeft(
+      runWith((minute) => (minute === lowMinute ? { usedBytes } : {})),
+      95 * 60_000,
+    ).holds;
+  assert.deepEqual(
+    [holdsWith(97, 610), holdsWith(97, 630), holdsWith(94, 610)],
+    [true, false, false],
+  );
+  assert.equal(judgeSpaceLeft({ ...runWith(() => ({})), samples: [] }, 0).holds, false);
 });
 
 test("a run fails without samples, or on bricks that were half empty", () => {

@@ -151,3 +151,21 @@ export function judgeGrowth({ startMs, endMs, samples }: RunRecord): Verdict[] {
     });
   });
 }
+
+/** Headers of chunks, the map and garbage that is not yet counted may take this much. */
+const spaceLeftPercentMax = 2;
+
+/**
+ * Judges the primary's samples since its snapshots were deleted. Under load, some garbage counts as
+ * used until the next round of garbage collection. So the lowest value shows what never comes back.
+ */
+export function judgeSpaceLeft({ samples }: RunRecord, deletedMs: number): Verdict {
+  const percents = samples
+    .filter(({ site, atMs }) => site === "primary" && atMs >= deletedMs)
+    .map((sample) => beyondData(sample.usedBytes, sample));
+  const percent = Math.min(...percents);
+  return {
+    holds: percent <= spaceLeftPercentMax,
+    text: `primary: without snapshots, used space beyond the data fell to ${percent.toFixed(1)} %`,
+  };
+}
