@@ -170,6 +170,8 @@ export class Endurance {
     const args = ["-c", fill, endiskPath, cluster.data];
     await outputOf(runProgram, "sh", args, { timeoutMs: copyMsMax });
     await this.#endisk(cluster, "volume delete filler --now");
+    const isEmpty = async () => (await cluster.status()).space.usedBytes < space.capacityBytes / 10;
+    await cluster.waitFor("the filler's space", isEmpty, { limitMs: copyMsMax });
     await cluster.stop();
     this.#stop.signal.throwIfAborted();
     await cluster.start();
