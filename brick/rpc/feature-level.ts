@@ -3,11 +3,9 @@
  * **feature level** says what bricks may send to each other and write into the cluster state: it is
  * a level that every brick knows. It rises only by `endisk upgrade --finish`, and it never falls.
  *
- *     level  introduced
- *         1  everything so far
- *
- * From the first release on, every new message, command, and state member that decisions depend on
- * gets a new level. It is not used before `state.level` has reached that level.
+ * Level 1 is that of 1.0.0-rc.1. Every later message, command, and state member that decisions
+ * depend on gets a higher level. It is not used before `state.level` has reached that level.
+ * docs/formats.md lists what each level adds.
  */
 export interface FeatureLevels extends LevelRange {
   /**
@@ -27,7 +25,7 @@ export interface LevelRange {
 /** The feature levels that this build supports. */
 export const ownLevels: FeatureLevels = {
   oldest: 1,
-  newest: 1,
+  newest: 2,
   messages: new Map(),
   commands: new Map(),
 };

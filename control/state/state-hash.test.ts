@@ -18,7 +18,7 @@ test("a change at any depth changes the hash", () => {
   const brick = state.bricks[2]!;
   const health = { ...brick.health, corruptChunks: 1 };
   const changed = [
-    { ...state, level: 2 },
+    { ...state, level: state.level + 1 },
     { ...state, shards: state.shards.slice(1) },
     { ...state, bricks: { ...state.bricks, 2: { ...brick, health } } },
   ];

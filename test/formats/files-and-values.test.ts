@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type DerivedValue, derivations, derive } from "./derived-values.ts";
-import { goldenLines, goldenVersions } from "./golden-folders.ts";
+import { goldenLines, versionsWith } from "./golden-folders.ts";
 import { type NodeFiles, readNodeFiles } from "./node-files-io.ts";
 
 /** A later build may add fields to an object, but a list must keep its items. */
@@ -15,7 +15,7 @@ function assertKept(found: unknown, golden: unknown): void {
 const growingLists = ["fields of a webhook"];
 
 const allLines = <Line>(name: string) =>
-  goldenVersions.flatMap((it) => goldenLines<Line>(it, name));
+  versionsWith(name).flatMap((it) => goldenLines<Line>(it, name));
 
 test("the golden files of hosts and nodes are found, and mean the same", async () => {
   for (const golden of allLines<NodeFiles>("files.jsonl")) {

@@ -4,12 +4,18 @@ import { dirname, join } from "node:path";
 /**
  * A change can pass every other test and still break an existing cluster, because those tests
  * write and read with the same code. So `npm run golden` keeps what each release wrote, in a folder
- * named after its version. Every later build must work with all of these folders.
+ * named after its version. Every later build must work with all of these folders. The folder `next`
+ * holds what has been added since the last release, and becomes the folder of the next one.
  */
 
 export const goldenFolder = join(import.meta.dirname, "golden");
 
-export const goldenVersions = globSync("*/history.jsonl", { cwd: goldenFolder }).map(dirname);
+export const unreleased = "next";
+
+/** The folders that have this golden file. */
+export function versionsWith(name: string): string[] {
+  return globSync(`*/${name}`, { cwd: goldenFolder }).map(dirname);
+}
 
 export function goldenText(version: string, name: string): string {
   return readFileSync(join(goldenFolder, version, name), "utf8");

@@ -1,27 +1,25 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Argument, Command } from "commander";
-import { releaseVersion } from "../../brick/build-version.ts";
 import { encodeSnapshot } from "../../control/state/replicated-machine.ts";
 import { derivations, derive } from "./derived-values.ts";
 import { archiveName, GoldenCluster } from "./golden-cluster-io.ts";
-import { goldenFolder, goldenLines, goldenVersions, linesText } from "./golden-folders.ts";
+import { goldenFolder, goldenLines, linesText, unreleased } from "./golden-folders.ts";
 import { fullestMachine, type HistoryStep, replay } from "./history.ts";
 import { apiDescription, publicNames } from "./interfaces.ts";
 import { encodedExamples, jsonExamples } from "./message-examples.ts";
 import { writeNodeFiles } from "./node-files-io.ts";
 
-/** `npm run golden [-- PART...]` writes the golden folder of this build's version, and no other. */
+/** `npm run golden [-- PART...]` writes the golden folder of the next release, and no other. */
 
-const folder = join(goldenFolder, releaseVersion);
+const folder = join(goldenFolder, unreleased);
 const write = (name: string, content: string | Buffer) =>
   writeFileSync(join(folder, name), content);
 
 const parts = {
-  /** Entries are added by hand, so the longest history is the newest. */
+  /** Entries are added by hand. This computes their outcomes and hashes. */
   history() {
-    const all = goldenVersions.map((it) => goldenLines<HistoryStep>(it, "history.jsonl"));
-    const replayed = replay(all.reduce((most, next) => (next.length > most.length ? next : most)));
+    const replayed = replay(goldenLines<HistoryStep>(unreleased, "history.jsonl"));
     write("history.jsonl", linesText(replayed.map(({ step }) => step)));
     write("raft-snapshot.json", encodeSnapshot(fullestMachine(replayed)));
   },

@@ -3,9 +3,10 @@ import { test } from "node:test";
 import { commandTable } from "../../control/state/cluster-machine.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../control/state/commands.ts";
 import { decodeSnapshot } from "../../control/state/replicated-machine.ts";
-import { goldenLines, goldenText, goldenVersions } from "./golden-folders.ts";
+import { goldenLines, goldenText, versionsWith } from "./golden-folders.ts";
 import { fullestMachine, type HistoryStep, replay } from "./history.ts";
 
+const goldenVersions = versionsWith("history.jsonl");
 const stepsOf = (version: string) => goldenLines<HistoryStep>(version, "history.jsonl");
 
 test("every command of the cluster state succeeds in a golden history", () => {

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { goldenText, goldenVersions } from "./golden-folders.ts";
+import { goldenText, versionsWith } from "./golden-folders.ts";
 import { type ApiDescription, apiDescription, breakingChanges, publicNames } from "./interfaces.ts";
 
 test("the API only adds to each golden one", async () => {
-  for (const version of goldenVersions) {
+  for (const version of versionsWith("openapi.json")) {
     const then = JSON.parse(goldenText(version, "openapi.json"));
     assert.deepEqual(breakingChanges(then, await apiDescription()), []);
   }
 });
 
 test("all golden commands, options, metrics, events and problems remain", async () => {
-  for (const version of goldenVersions) {
+  for (const version of versionsWith("names.txt")) {
     const then = goldenText(version, "names.txt").trimEnd().split("\n");
     const now = new Set(await publicNames());
     assert.deepEqual(

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { goldenLines, goldenVersions } from "./golden-folders.ts";
+import { goldenLines, versionsWith } from "./golden-folders.ts";
 import {
   bytesOf,
   encodedExamples,
@@ -10,6 +10,7 @@ import {
   sides,
 } from "./message-examples.ts";
 
+const goldenVersions = versionsWith("messages.jsonl");
 const examplesOf = (version: string) => goldenLines<MessageExample>(version, "messages.jsonl");
 
 test("every request and reply has a golden example", () => {

@@ -10,13 +10,13 @@ import {
   repositories,
   user,
 } from "../formats/golden-cluster-io.ts";
-import { goldenFolder, goldenVersions } from "../formats/golden-folders.ts";
+import { goldenFolder, versionsWith } from "../formats/golden-folders.ts";
 import { runEndisk } from "../harness/endisk-io.ts";
 import type { RealCluster } from "../harness/real-cluster-io.ts";
 
 /** This build takes over the killed cluster of each earlier one, as after an upgrade. */
 
-for (const version of goldenVersions) {
+for (const version of versionsWith(archiveName)) {
   describe(`the golden cluster of ${version}`, () => {
     const cluster = new GoldenCluster();
     const { bern, oslo } = cluster;

@@ -13,6 +13,7 @@ function keepalive(number: number, boot: number, newest: number, oldest = 1): Ke
   return { ...base, ...facts(number, boot), clusterId: uuid(999), levels, health: noHealth };
 }
 
+const atFirstLevel = () => new TestCluster(3, 4, 1, 0, 1);
 const raise = { type: "raiseLevel", expect: 1 } as const;
 
 /** The bricks that keep the cluster from level 2, if bricks 1, 2... report these newest levels. */
@@ -22,7 +23,7 @@ function blockers({ state }: TestCluster, ...newest: number[]) {
 }
 
 test("the feature level rises once every brick has reported support for the next", () => {
-  const cluster = new TestCluster(3);
+  const cluster = atFirstLevel();
   assert.deepEqual(blockers(cluster, 2, 2, 1), [3]);
   assert.deepEqual(blockers(cluster, 2, 2, 2), []);
   cluster.ok(raise);
@@ -31,7 +32,7 @@ test("the feature level rises once every brick has reported support for the next
 });
 
 test("a brick that is down blocks a feature level upgrade until it is declared lost", () => {
-  const cluster = new TestCluster(3);
+  const cluster = atFirstLevel();
   cluster.down(3);
   assert.deepEqual(blockers(cluster, 2, 2), [3]);
   cluster.ok({ type: "brickFailed", number: 3 });
@@ -39,7 +40,7 @@ test("a brick that is down blocks a feature level upgrade until it is declared l
 });
 
 test("a brick that does not support the cluster's feature level is refused with advice", () => {
-  const cluster = new TestCluster(3);
+  const cluster = atFirstLevel();
   assert.equal(identityMismatch(cluster.state, 1, keepalive(1, 1, 1)), null);
   cluster.ok(raise);
   assert.equal(identityMismatch(cluster.state, 1, keepalive(1, 1, 2)), null);
@@ -51,7 +52,7 @@ test("a brick that does not support the cluster's feature level is refused with 
 });
 
 test("a command is refused until the cluster has reached its feature level", () => {
-  const cluster = new TestCluster(3);
+  const cluster = atFirstLevel();
   const later = new Map([["setRebalance", 2]]);
   const command = { type: "setRebalance", mode: "on" } as const;
   assert.match(levelTooLow(cluster.state, command, later)!, /^setRebalance needs feature level 2/);

@@ -1,4 +1,5 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { advanceTime, apply, emptyClusterState } from "../cluster-machine.ts";
 import type { CommandResult } from "../command-result.ts";
 import type { Command } from "../commands.ts";
@@ -29,8 +30,14 @@ const checkedSizeMax = 200;
 export class TestCluster {
   state: ClusterState = emptyClusterState;
 
-  constructor(brickCount: number, shardCount = 4, shardSpan = 1, shardsPerBrick = 0) {
-    const layout = { shardCount, shardSpan, shardsPerBrick, level: 1 };
+  constructor(
+    brickCount: number,
+    shardCount = 4,
+    shardSpan = 1,
+    shardsPerBrick = 0,
+    level = ownLevels.newest,
+  ) {
+    const layout = { shardCount, shardSpan, shardsPerBrick, level };
     this.ok({ type: "initCluster", clusterId: uuid(999), ...layout, ...facts(1, 1) });
     for (let number = 2; number <= brickCount; number += 1) this.join(number);
   }

@@ -9,7 +9,7 @@ export const nextBuild: FeatureLevels = {
   oldest: ownLevels.oldest,
   newest: ownLevels.newest + 1,
   messages: new Map([[messageType.mapForget, ownLevels.newest + 1]]),
-  commands: new Map([["setRebalance", ownLevels.newest + 1]]),
+  commands: new Map([...ownLevels.commands, ["setRebalance", ownLevels.newest + 1]]),
 };
 
 /** The build before `nextBuild`. It lacks the message and the command that `nextBuild` adds. */

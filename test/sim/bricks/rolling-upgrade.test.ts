@@ -9,6 +9,7 @@ import { SimCluster } from "../sim-cluster.ts";
 import { isReady } from "../testing/busy-host.ts";
 import { nextBuild, previousBuild } from "./next-build.ts";
 
+const raised = { level: nextBuild.newest, levelBefore: previousBuild.newest };
 const pieceBytes = 4 * KiB;
 /** Number of grains that are rewritten continuously, in small pieces. */
 const grains = 4;
@@ -59,7 +60,7 @@ test("a rolling upgrade under load enables new features once all bricks have the
     if (brick !== 1)
       assert.match(
         JSON.stringify(await cluster.ask("POST /v1/upgrade/finish")),
-        /level 2 needs bricks? 1\b/,
+        new RegExp(`level ${nextBuild.newest} needs bricks? 1\\b`),
       );
   }
   assert.equal(
@@ -69,7 +70,7 @@ test("a rolling upgrade under load enables new features once all bricks have the
   );
   assert.deepEqual(await cluster.ask("POST /v1/upgrade/finish"), {
     ok: true,
-    value: { level: 2, levelBefore: 1 },
+    value: raised,
   });
   await cluster.until(() => cluster.state.level === nextBuild.newest);
   const compacted = () => cluster.sum((node) => node.compactor.counters.grains);
@@ -124,7 +125,7 @@ test("the level rises only when all bricks have reported the state after one ent
   assert.equal(cluster.state.level, previousBuild.newest);
   cluster.world.after(1000, () => Reflect.deleteProperty(recentStates, "hashes"));
   const finished = await cluster.ask("POST /v1/upgrade/finish");
-  assert.deepEqual(finished, { ok: true, value: { level: 2, levelBefore: 1 } });
+  assert.deepEqual(finished, { ok: true, value: raised });
 });
 
 test("a brick with a build older than the cluster's level stops and says what to do", async () => {
@@ -144,7 +145,9 @@ test("a brick with a build older than the cluster's level stops and says what to
   await world.runUntil(() => stops.length > 0, 60_000);
   assert.match(
     stops[0]!,
-    /^brick 3: Error: this brick cannot go on: it knows feature levels up to 1, and the cluster is at level 2, .* run a newer build on it$/,
+    new RegExp(
+      `^brick 3: Error: this brick cannot go on: it knows feature levels up to ${raised.levelBefore}, and the cluster is at level ${raised.level}, .* run a newer build on it$`,
+    ),
   );
   await writeFor(cluster, 10_000);
   builds.set(3, nextBuild);
