@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DiskError, type DiskFile } from "../platform/platform.ts";
+import { Prng } from "../platform/prng.ts";
 import { TracePlatform } from "../store/testing/trace-disk.ts";
 import { encodeBatch } from "./batch.ts";
 import { recordType } from "./batch-format.ts";
@@ -171,4 +172,71 @@ test("a file that ends right after a batch counts as truncated, unless the segme
   assert.deepEqual([truncated.records, truncated.clean], [["one"], false]);
   const full = await segments.replay(9, 4096);
   assert.deepEqual([full.records, full.clean], [["one"], true]);
+});
+
+const lastAt = 4096;
+const lastBytes = 2 * 4096;
+
+/** A log whose last batch has three records in two pages. `before` is the file without it. */
+function withLastBatch(epoch: number) {
+  const prng = new Prng(epoch);
+  const segments = new Segments();
+  const file = segments.segment(1, epoch);
+  if (epoch > 1) prng.fill(file.bytes.subarray(lastAt + 4096));
+  const previousChecksum = segments.batch(1, 0, "one", { position: 1, previousChecksum: 0 });
+  const before = Buffer.from(file.bytes);
+  const bodies = [prng.fill(Buffer.alloc(900)), Buffer.alloc(2000), prng.fill(Buffer.alloc(3000))];
+  const records = bodies.map((body) => {
+    return { type: recordType.map, parts: [body], bodyBytes: body.length, chunk: null };
+  });
+  const location = { brick: 7, segment: 1, epoch, offsetBytes: lastAt, boot: 1, position: 2 };
+  const { buffers } = encodeBatch({ ...location, previousChecksum }, records, salt);
+  Buffer.concat([...buffers, Buffer.alloc(4096)]).copy(file.bytes, lastAt);
+  return { segments, file, before, prng };
+}
+
+test("any mixture of old and new sectors in the last write is torn, not damaged", async () => {
+  for (const epoch of [1, 2]) {
+    for (let round = 0; round < 100; round += 1) {
+      const { segments, file, before } = withLastBatch(epoch);
+      const prng = new Prng(round);
+      for (let sector = 0; sector < lastBytes / 512 + 8; sector += 1) {
+        const at = lastAt + sector * 512;
+        const isOld = round < 24 ? sector === round : prng.chance(0.3);
+        if (isOld) before.copy(file.bytes, at, at, at + 512);
+      }
+      const { isTailDamaged, damage } = await segments.replay();
+      assert.deepEqual([isTailDamaged, damage], [false, []], `epoch ${epoch}, round ${round}`);
+    }
+  }
+});
+
+test("one flipped bit in the last batch is never taken for a torn write", async () => {
+  for (const epoch of [1, 2]) {
+    const { segments, file } = withLastBatch(epoch);
+    for (let at = 0; at < lastBytes; at += at < 200 ? 1 : 13) {
+      file.bytes[lastAt + at]! ^= 1 << (at % 8);
+      const { isTailDamaged, records } = await segments.replay();
+      assert.ok(isTailDamaged || records.length === 4, `epoch ${epoch}, byte ${at}`);
+      file.bytes[lastAt + at]! ^= 1 << (at % 8);
+    }
+  }
+});
+
+test("junk in place of zeros, an unreadable page and a short file are damage", async () => {
+  for (const epoch of [1, 2]) {
+    const harms: ((log: ReturnType<typeof withLastBatch>) => unknown)[] = [
+      ({ file, prng }) => prng.fill(file.bytes.subarray(lastAt, lastAt + 32)),
+      ({ file, prng }) => prng.fill(file.bytes.subarray(lastAt + 512, lastAt + 1024)),
+      ({ file }) => Object.assign(file, { unreadableAt: lastAt }),
+      ({ file }) => Object.assign(file, { unreadableAt: lastAt + 4096 }),
+      ({ file }) => Object.assign(file, { bytes: file.bytes.subarray(0, lastAt) }),
+      ({ file }) => Object.assign(file, { bytes: file.bytes.subarray(0, lastAt + 4096) }),
+    ];
+    for (const harm of harms) {
+      const log = withLastBatch(epoch);
+      harm(log);
+      assert.ok((await log.segments.replay()).isTailDamaged, `epoch ${epoch}: ${harm}`);
+    }
+  }
 });

@@ -1,5 +1,6 @@
 import { isZero } from "../is-zero.ts";
 import type { Platform } from "../platform/platform.ts";
+import { sectorBytes } from "../sizes.ts";
 import { decodeBatch, type FoundRecord, salvageRecords } from "./batch.ts";
 import {
   alignUp,
@@ -13,13 +14,16 @@ import {
 } from "./batch-format.ts";
 import type { LogBoundary, LogIdentity, RecordLocation } from "./log.ts";
 import type { SegmentReader } from "./segment-reader.ts";
+import { isTorn, mayBeUnwritten } from "./torn-write.ts";
 
 /**
- * Reads the log from a checkpoint on. It has to tell three cases apart:
+ * Reads the log from a checkpoint on. It has to tell four cases apart:
  *
  * - A **stale** batch predates the recycling of its segment: its epoch or position is old.
  * - A **torn tail** is the commit that was in flight at a power cut: no later batch of the chain
  *   exists. It is discarded, because none of its records was acknowledged.
+ * - A **damaged tail** has no later batch either, but no power cut explains it (torn-write.ts). It
+ *   is discarded too, and reported, because it may have been acknowledged.
  * - A **damaged middle** is followed by later batches of the chain. It is reported and repaired
  *   from other bricks; all intact records before and after it are kept.
  *
@@ -32,7 +36,7 @@ import type { SegmentReader } from "./segment-reader.ts";
 export interface ReplaySegment {
   number: number;
   epoch: number;
-  reader: Pick<SegmentReader, "read" | "sizeBytes">;
+  reader: Pick<SegmentReader, "read" | "hasUnreadable" | "sizeBytes">;
   /** How long the file is once the segment is full. */
   fullBytes: number;
 }
@@ -58,8 +62,10 @@ export interface ReplaySinks {
 
 export interface ReplayResult {
   end: LogBoundary;
-  /** Whether it is certain that no acknowledged batch is missing at the end. */
+  /** Whether nothing follows the last intact batch. */
   clean: boolean;
+  /** Whether something follows it that is no torn write, and so may have been acknowledged. */
+  isTailDamaged: boolean;
   /** The location of a torn last batch with an intact header. The caller must erase it. */
   torn: { segment: number; offsetBytes: number } | null;
   damage: DamagedRange[];
@@ -247,6 +253,7 @@ export class LogReplay {
     return {
       end: this.#cursor,
       clean,
+      isTailDamaged: !clean && !(await this.#isTailTorn(torn)),
       torn: torn && { segment: torn.segment.number, offsetBytes: torn.offsetBytes },
       damage: this.#damage,
       reached: this.#reached,
@@ -269,6 +276,32 @@ export class LogReplay {
     }
     for (const unread of this.#unreadSegments()) {
       if (!(await this.#isUnused(unread)) && !(await this.#isZeroFrom(unread, 0))) return false;
+    }
+    return true;
+  }
+
+  /** Whether a power cut explains the bad `last` batch, or else each place where one may begin. */
+  async #isTailTorn(last: FoundBatch | null): Promise<boolean> {
+    const { salt } = this.#identity;
+    if (last !== null) {
+      const { segment, offsetBytes, header } = last;
+      const { bytes, decoded } = await this.#decode(last);
+      if (segment.reader.hasUnreadable(offsetBytes, header.lengthBytes)) return false;
+      return isTorn({ header, bytes, records: decoded.records }, salt);
+    }
+    const { segment, offsetBytes, position } = this.#cursor;
+    const here = this.#segments.get(segment);
+    if (
+      here !== undefined &&
+      (offsetBytes < here.fullBytes || here.reader.sizeBytes < offsetBytes)
+    ) {
+      const sector = await here.reader.read(offsetBytes, sectorBytes);
+      if (here.reader.hasUnreadable(offsetBytes, sectorBytes)) return false;
+      if (!mayBeUnwritten(sector, { position, salt, mayBeOld: here.epoch > 1 })) return false;
+    }
+    for (const unread of this.#unreadSegments()) {
+      const sector = await unread.reader.read(0, sectorBytes);
+      if (!isZero(sector) && !(await this.#isUnused(unread))) return false;
     }
     return true;
   }

@@ -16,6 +16,8 @@ export class SegmentReader {
   readonly sizeBytes: number;
   readonly #file: DiskFile;
   readonly #reuses: boolean;
+  /** The offsets of the pages that could not be read. */
+  readonly #unreadable = new Set<number>();
   #window: Buffer = nothing;
   #windowFrom = 0;
 
@@ -40,6 +42,13 @@ export class SegmentReader {
     return this.#window.subarray(from, from + end - offsetBytes);
   }
 
+  /** Whether `read` has substituted garbage for a part of this range. */
+  hasUnreadable(offsetBytes: number, lengthBytes: number): boolean {
+    const overlaps = (at: number) =>
+      at < offsetBytes + lengthBytes && offsetBytes < at + batchAlignBytes;
+    return [...this.#unreadable].some(overlaps);
+  }
+
   /** Releases the memory of everything returned so far. */
   end(): void {
     if (isWhole(this.#window)) giveBack(this.#window);
@@ -60,6 +69,7 @@ export class SegmentReader {
         pages.push(await this.#file.read(offsetBytes + at, length));
       } catch (error) {
         if (!isReadFailure(error)) throw error;
+        this.#unreadable.add(offsetBytes + at);
         pages.push(unreadable.subarray(0, length));
       }
     }

@@ -145,18 +145,17 @@ export class MapLog implements StoreParticipant {
     this.#store = store;
     for (const replica of this.#replicas.values()) {
       await this.#readInlineChunks(replica, store);
-      if (store.tornTail || store.damaged || this.#isUnreadable || replica.broken) {
-        replica.metadata.damaged = true;
-      }
+      if (store.damaged || this.#isUnreadable || replica.broken) replica.metadata.damaged = true;
+      if (store.tornTail) replica.torn = { afterOp: replica.metadata.lastOp, untilMs: Infinity };
       if (replica.broken)
         this.#platform.log(`map: the log of shard ${replica.shard} has a hole`, "error");
     }
-    if (store.tornTail || store.damaged || this.#isUnreadable) {
+    if (store.damaged || this.#isUnreadable) {
       this.#hasLostRecords = true;
       this.table.putNote(lossNote, Buffer.from([1]));
     }
     if (store.tornTail || store.damaged) {
-      // This checkpoint records the loss, so the superblock's loss flag can then be cleared.
+      // This checkpoint records any loss, so the superblock's flags can then be cleared.
       const settled = this.checkpoint().then(() => store.settleLoss());
       // If there is no space for a checkpoint, start anyway: the superblock keeps its flag.
       if (!store.postponesCheckpoints) await settled;

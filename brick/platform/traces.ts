@@ -9,7 +9,7 @@ export const traceMeanings = {
   "limit.refused":
     "A command got BUSY, because it had waited too long for a limit, or too many waited.",
   "quota.refused": "A write was refused, because its project has used up its quota of space.",
-  "brick.started": "The brick has opened its store; `cut` says that its log was torn or damaged.",
+  "brick.started": "The brick has opened its store; `cut` says that its log was damaged.",
   "brick.stopping": "A planned stop has begun this step of handing the brick's work over.",
   "brick.paused":
     "The brick's own process did not run for this long: it was frozen, or lacked processor time.",

@@ -116,7 +116,8 @@ export class StoppedLog {
   }
 
   #source(segment: StoppedSegment, epoch: number): ReplaySegment {
-    const reader = this.#readerOf(segment);
+    // A rescue doubts every end that is not clean, whatever the cause.
+    const reader = { ...this.#readerOf(segment), hasUnreadable: () => false };
     return { number: segment.number, epoch, reader, fullBytes: this.#segmentBytes };
   }
 

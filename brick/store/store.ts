@@ -150,13 +150,15 @@ export class Store {
     if (indexDisk !== platform.disk && replayed.end.position === checkpoint.position)
       await refuseOldLog(platform, identity, checkpoint, rows);
     const damage = replayed.damage.concat(await slotReplay.finish(onDamaged));
-    if (!replayed.clean)
+    const { isTailDamaged } = replayed;
+    if (isTailDamaged) platform.log("log: its last write is damaged", "error");
+    else if (!replayed.clean)
       platform.log("log: its last write is incomplete, as a power cut leaves it", "info");
     // 4. Record any loss, and which slots are free, durably before anything is written again.
     const tornTail = superblock.tornTail || !replayed.clean;
-    const damaged = superblock.damaged || replayed.damage.length > 0;
+    const damaged = superblock.damaged || isTailDamaged || replayed.damage.length > 0;
     const hasUnhealedDamage =
-      superblock.hasUnhealedDamage || damage.length + damagedKeys.length > 0;
+      superblock.hasUnhealedDamage || isTailDamaged || damage.length + damagedKeys.length > 0;
     // A lost index may be one generation ahead, and must count as old if somebody puts it back.
     const slotGeneration = isIndexOld ? superblock.slotGeneration + 2 : checkpoint.slotGeneration;
     const known: Superblock = {
@@ -298,15 +300,12 @@ export class Store {
     return this.#log.stages;
   }
 
-  /**
-   * True if the log's tail was or may have been torn, so acknowledged records may be missing. Stays
-   * set across restarts until `settleLoss`.
-   */
+  /** True if an incomplete last write was dropped. Stays set until `settleLoss`. */
   get tornTail(): boolean {
     return this.superblock.tornTail;
   }
 
-  /** True if records in the middle of the log were lost. Stays set until `settleLoss`. */
+  /** True if the log may have lost acknowledged records. Stays set until `settleLoss`. */
   get damaged(): boolean {
     return this.superblock.damaged;
   }

@@ -320,7 +320,7 @@ const cases: readonly Case[] = [
     broken: (well) => withStats(well, 1, { logLoss: true }),
     what: /^the log of brick 1 is damaged at its end$/,
     doing: /map records are restored from other bricks/,
-    advice: /power cut/,
+    advice: /disk/,
   },
   {
     code: "damage_unhealed",

@@ -295,7 +295,7 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
     participants: [map.log],
     memory: memory.parts,
   });
-  const cut = store.tornTail || store.damaged;
+  const cut = store.damaged;
   // Attaching makes each map replica record whether a damaged log may have lost its entries.
   await map.log.attach(store);
   serveChunks(calls, store, self);

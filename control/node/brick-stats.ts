@@ -286,7 +286,7 @@ export function brickStats(node: StatsSources): BrickStats {
     thinHolders: repair.thinHolders.map((holders) => [...holders]),
     awaitsElection:
       node.control.term() > 0 && node.control.term() === node.store.superblock.lineage.termFloor,
-    logLoss: node.store.tornTail || node.store.damaged,
+    logLoss: node.store.damaged,
     ...(node.refill.hasUnhealedDamage && { hasUnhealedDamage: true as const }),
     fileSystemFull: node.store.isFileSystemFull,
     keysLacking: node.keys.lackingVolumes.slice(0, keysNamedMax).map(({ name }) => name),

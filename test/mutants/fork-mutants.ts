@@ -20,6 +20,31 @@ export const forkMutants: readonly Mutant[] = [
       scenario: "a replica that returns later takes the history with which the shard has gone on",
     },
   ]),
+  ...inFile("test/sim/rules/torn-writes.test.ts", [
+    {
+      name: "torn write: a flipped bit counts as one",
+      file: "brick/store/store.ts",
+      text: "superblock.damaged || isTailDamaged ||",
+      instead: "superblock.damaged ||",
+      scenario: "a replica with a flipped bit in its last write waits for the intact one",
+    },
+    {
+      name: "torn write: its replica leads although another log is longer",
+      file: "brick/map/replica/backup-replica.ts",
+      text: "if (payload.isTorn && ",
+      instead: "if (false && ",
+      scenario: "damage that looks like a torn write loses nothing if all replicas start",
+    },
+  ]),
+  ...inFile("brick/log/replay.test.ts", [
+    {
+      name: "torn write: a sector of zeros hides a flipped bit",
+      file: "brick/log/torn-write.ts",
+      text: "&& isOneBitOff(bad)",
+      instead: "&& false",
+      scenario: "one flipped bit in the last batch is never taken for a torn write",
+    },
+  ]),
   ...inFile("brick/map/map-cluster-faults.test.ts", [
     {
       name: "fork: a history without a commit wins",

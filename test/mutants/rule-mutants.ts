@@ -57,11 +57,11 @@ const recovering = inFile("test/sim/rules/recovery.test.ts", [
     scenario: "a returning replica gets the writes it missed from its temporary replacement",
   },
   {
-    name: "a replica with a truncated log counts as complete",
+    name: "a replica with a damaged log counts as complete",
     file: "brick/map/map-log.ts",
-    text: "if (store.tornTail || store.damaged || this.#isUnreadable || replica.broken) {",
-    instead: "if (store.damaged || this.#isUnreadable || replica.broken) {",
-    scenario: "a replica with a torn log tail cannot recover its shard without the intact one",
+    text: "if (store.damaged || this.#isUnreadable || replica.broken)",
+    instead: "if (this.#isUnreadable || replica.broken)",
+    scenario: "a replica with a damaged log tail cannot recover its shard without the intact one",
   },
   {
     name: "a grain emptied while a member is away leaves no tombstone",

@@ -88,10 +88,16 @@ export function onStart(
   const { metadata } = replica;
   role.startLastOp = Math.max(payload.lastOp, commitOp);
   if (!role.greeted) {
+    const sharedOp = sharedTo(metadata, payload.starts);
+    const mayLead = !candidates.includes(replica.self) && !metadata.damaged;
+    if (payload.isTorn && mayLead && sharedOp === payload.lastOp && sharedOp < metadata.lastOp) {
+      sendHello(replica, role, from, sharedOp, { isLonger: true });
+      return;
+    }
     role.greeted = true;
     // Entries that the primary's log lacks never committed, so drop them. From here on this log is
     // a prefix of the primary's, even before the view is accepted.
-    truncate(replica, sharedTo(metadata, payload.starts));
+    truncate(replica, sharedOp);
     recordTruncation(replica, metadata.lastOp);
     metadata.starts = payload.starts;
     metadata.promised = view;
@@ -103,7 +109,13 @@ export function onStart(
   if (role.startDurable) acknowledge(replica, role);
 }
 
-function sendHello(replica: Replica, role: Backup, primary: BrickNumber, matchOp: number): void {
+function sendHello(
+  replica: Replica,
+  role: Backup,
+  primary: BrickNumber,
+  matchOp: number,
+  refusal: { isLonger?: true } = {},
+): void {
   const { metadata } = replica;
   const hello = {
     boot: replica.effects.boot(),
@@ -112,6 +124,7 @@ function sendHello(replica: Replica, role: Backup, primary: BrickNumber, matchOp
     accepted: metadata.damaged ? 0 : role.acceptedBefore,
     commitOp: metadata.commitOp,
     baseOp: metadata.baseOp,
+    ...refusal,
   };
   send(replica, primary, "hello", matchOp, [encodeJson(hello)]);
 }

@@ -50,6 +50,8 @@ const pendingHintedMax = 4 * pipelineOpsMax;
 const resendAfterMs = 100;
 /** Commits are normally announced with the next entry. After this long, they are sent alone. */
 const commitNewsAfterMs = 20;
+/** How long a torn log gives way to a longer one. The planner may never let that replica lead. */
+const yieldMsMax = 5000;
 
 /**
  * Starts leading the current view. Entries left pending by older views may have committed on an
@@ -70,6 +72,7 @@ export function becomePrimary(replica: Replica): void {
     sinceView: before?.is === "primary" ? before.sinceView : view.view,
     peers: new Map(),
     startOp: metadata.lastOp,
+    isTorn: replica.torn?.afterOp === metadata.lastOp && effects.nowMs() < replica.torn.untilMs,
     hintedOp: 0,
     durableOp: 0,
     startDurable: false,
@@ -277,7 +280,8 @@ function sendStart(replica: Replica, peer: PeerReplica): void {
   const { metadata } = replica;
   const role = replica.role as Primary;
   peer.lastHeardMs = replica.effects.nowMs();
-  const payload = encodeJson({ lastOp: role.startOp, starts: metadata.starts });
+  const start = { lastOp: role.startOp, starts: metadata.starts };
+  const payload = encodeJson(role.isTorn ? { ...start, isTorn: true } : start);
   send(replica, peer.brick, "start", metadata.commitOp, [payload]);
 }
 
@@ -298,6 +302,11 @@ export function onHello(
     return;
   }
   peer.boot = hello.boot;
+  if (hello.isLonger && replica.torn !== null) {
+    replica.torn.untilMs = Math.min(replica.torn.untilMs, replica.effects.nowMs() + yieldMsMax);
+    role.released = true;
+    return;
+  }
   // The peer knows of a commit that we lack, so this replica is not complete after all.
   if (hello.commitOp > Math.min(matchOp, metadata.lastOp)) {
     metadata.damaged = true;

@@ -50,6 +50,8 @@ export interface ReplicaHead {
 export interface StartPayload {
   lastOp: number;
   starts: readonly ViewStart[];
+  /** The primary's log ends where a torn write was dropped. */
+  isTorn?: true;
 }
 
 export interface HelloPayload {
@@ -58,6 +60,8 @@ export interface HelloPayload {
   accepted: number;
   commitOp: number;
   baseOp: number;
+  /** The sender refuses the view, because it has entries behind the primary's torn end. */
+  isLonger?: true;
 }
 
 export interface OverlayPayload {
@@ -117,7 +121,8 @@ export function decodeStart(body: Buffer): StartPayload | null {
   const value = parse(body);
   const starts = readStarts(value?.starts);
   const lastOp = value?.lastOp;
-  return starts !== null && isCount(lastOp) ? { starts, lastOp } : null;
+  if (starts === null || !isCount(lastOp)) return null;
+  return { starts, lastOp, ...(value?.isTorn === true && { isTorn: true }) };
 }
 
 export function decodeHello(body: Buffer): HelloPayload | null {
@@ -125,7 +130,7 @@ export function decodeHello(body: Buffer): HelloPayload | null {
   if (value === null) return null;
   const { boot, accepted, commitOp, baseOp } = value;
   if (!isCount(boot) || !isCount(accepted) || !isCount(commitOp) || !isCount(baseOp)) return null;
-  return { boot, accepted, commitOp, baseOp };
+  return { boot, accepted, commitOp, baseOp, ...(value.isLonger === true && { isLonger: true }) };
 }
 
 export function decodeOverlay(body: Buffer): Overlay | null {

@@ -169,6 +169,11 @@ export interface Primary {
   /** The last op when the view began. Look-ups wait until it has committed. */
   readonly startOp: number;
   /**
+   * The log ends where a torn write was dropped. Rare damage looks the same, so this primary steps
+   * down for a member whose log is longer.
+   */
+  readonly isTorn: boolean;
+  /**
    * Commits are held back until this op is durable, so that entries inherited from an older view
    * commit together with the entries that correct their chunk locations.
    */
@@ -264,6 +269,8 @@ export interface Replica {
   role: { is: "idle" } | Primary | Backup;
   /** Replay found a hole in the log, and ignores the records after it. */
   broken: boolean;
+  /** Where this start found the log torn, and until when that counts; see `Primary.isTorn`. */
+  torn: { readonly afterOp: number; untilMs: number } | null;
   /** The number of mapped sectors in the base table, for each branch (one volume's history). */
   readonly mapped: Map<number, number>;
   readonly changedGrains: ChangeBitmap;

@@ -46,6 +46,7 @@ export function newReplica(
     view: null,
     role: { is: "idle" },
     broken: false,
+    torn: null,
     mapped: new Map(),
     changedGrains: new ChangeBitmap(effects.bitmapBudget),
   };

@@ -102,7 +102,7 @@ function damagedDisk(facts: HealthInput, brick: BrickRecord, stats: BrickStats):
       doing: isOpen
         ? "lost map records are restored from other bricks, and lost chunks too once all bricks are up"
         : "what it lost has been restored from other bricks",
-      advice: "check its disk; after a power cut, damage at the end alone is normal",
+      advice: "check its disk",
       isCause: isOpen ? cause : [],
       because: cause,
     });

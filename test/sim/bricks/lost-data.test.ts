@@ -327,29 +327,29 @@ test("if all replicas of a shard lose the same record, status names the volumes 
 });
 
 for (const role of ["primary", "backup replica"]) {
-  test(`if a ${role} stays dead after a power cut, status names a way on without loss`, async () => {
+  test(`if a ${role} stays dead and the other log is damaged, status names a way on`, async () => {
     const cluster = await SimCluster.start();
     await cluster.disk.fill(8);
     await cluster.disk.writeText(1, 8, "acknowledged");
     await cluster.settled();
     const { primary, members } = cluster.shard(cluster.state.volumes[volumeName]!.shards[0]);
     const backup = members.find((brick) => brick !== primary)!;
-    const [dead, torn] = role === "primary" ? [primary, backup] : [backup, primary];
+    const [dead, harmed] = role === "primary" ? [primary, backup] : [backup, primary];
     cluster.sicken(dead, 1000, 1000);
     cluster.disk.askWrite(primary, 9, "under way");
     await cluster.run(10);
     cluster.crash(...cluster.bricks);
-    flipBit(cluster, "under way", torn);
+    flipBit(cluster, "under way", harmed);
     await cluster.boot(...cluster.bricks.filter((brick) => brick !== dead));
     await cluster.run(20_000);
-    assert.equal(await cluster.answerTo(cluster.disk.askRead(torn, 8), 1000), null);
-    const [down, damaged] = await problemsAt(cluster, torn);
+    assert.equal(await cluster.answerTo(cluster.disk.askRead(harmed, 8), 1000), null);
+    const [down, unhealed] = await problemsAt(cluster, harmed);
     assert.match(down!.advice, new RegExp(`endisk brick remove ${dead} --lost --accept-loss`));
-    assert.match(damaged!.doing, /wait for all bricks/);
+    assert.equal(unhealed!.code, "damage_unhealed");
     const removal = { number: dead, lost: true, acceptLoss: true };
-    assert.ok((await cluster.at(torn).ask("POST /v1/bricks/{number}/remove", removal)).ok);
+    assert.ok((await cluster.at(harmed).ask("POST /v1/bricks/{number}/remove", removal)).ok);
     await cluster.run(60_000);
-    await untilProblems(cluster, torn, []);
-    await cluster.disk.verify({ through: torn });
+    await untilProblems(cluster, harmed, []);
+    await cluster.disk.verify({ through: harmed });
   });
 }

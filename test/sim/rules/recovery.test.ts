@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MapScene } from "../../testing/map/map-scene.ts";
+import { flipBit } from "../testing/bit-flips.ts";
 
 /** How a shard gets a primary again, and how replicas return. */
 
@@ -63,26 +64,14 @@ test("a returning replica gets the writes it missed from its temporary replaceme
   assert.deepEqual(found, ["new", "only here before", "answered a moment ago"]);
 });
 
-/** A power cut tore brick 1's last batch, while brick 2 has its whole log. */
-async function withTornTail() {
-  for (let seed = 1; seed <= 20; seed += 1) {
-    const scene = await MapScene.begin([1, 2], Number.POSITIVE_INFINITY, seed);
-    await scene.put(7, "whole");
-    scene.slowDisk(1, 100);
-    const torn = scene.post(7, "torn");
-    await scene.run(10);
-    await scene.restart(1, 2);
-    if (scene.replica(1).metadata.damaged && !scene.replica(2).metadata.damaged)
-      return { scene, torn };
-  }
-  assert.fail("no power cut tore the batch");
-}
-
-test("a replica with a torn log tail cannot recover its shard without the intact one", async () => {
-  const { scene, torn } = await withTornTail();
+test("a replica with a damaged log tail cannot recover its shard without the intact one", async () => {
+  const scene = await MapScene.begin();
+  await scene.put(7, "answered");
+  for (const brick of [1, 2]) scene.crash(brick);
+  flipBit(scene, "answered", 1);
+  for (const brick of [1, 2]) await scene.start(brick);
   assert.equal(await scene.mayRecover([1]), false);
   assert.equal(await scene.mayRecover([1, 2]), true);
-  assert.deepEqual(torn.statuses, []);
 });
 
 test("a brick known to have lost records does not count as a complete replica", async () => {

@@ -13,8 +13,12 @@ export async function rot(
   for (const brick of bricks) flipBit(cluster, text, brick);
 }
 
-export function flipBit(cluster: SimCluster, text: string | Buffer, brick: BrickNumber): void {
-  const { disk } = cluster.world.machine(brick);
+export function flipBit(
+  { world }: Pick<SimCluster, "world">,
+  text: string | Buffer,
+  brick: BrickNumber,
+): void {
+  const { disk } = world.machine(brick);
   for (const path of disk.paths().filter((name) => name.startsWith("log/"))) {
     const file = disk.file(path)!;
     const atBytes = file.read(0, file.sizeBytes).indexOf(text);

@@ -41,7 +41,10 @@ export async function openBrick(
     identity: { clusterId: "00".repeat(16), brick, uuid: uuid(brick) },
   });
   platform.network.setBoot(store.superblock.boot);
-  check.ok(!store.damaged, `brick ${brick} has found a hole in its log`);
+  check.deepEqual(store.damage, [], `brick ${brick} has found a hole in its log`);
+  // Half of the torn writes stand for damage at the end of the log.
+  if (store.tornTail && prng.chance(0.5)) store.superblock.damaged = true;
+  const cut = store.damaged && prng.chance(0.5);
   await map.log.attach(store);
   for (const replica of map.replicas()) {
     check.ok(!replica.broken, `brick ${brick} cannot follow its log`);
@@ -51,8 +54,7 @@ export async function openBrick(
     platform,
     store,
     map,
-    // A write torn by a power cut is indistinguishable from later damage, so report it at random.
-    cut: store.tornTail && prng.chance(0.5),
+    cut,
     state: emptyClusterState,
     upkeep: new FuzzUpkeep(() => opened.state, platform, prng.fork()),
   };
