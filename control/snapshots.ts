@@ -1,5 +1,5 @@
 import { type ClusterState, replicasWanted } from "../brick/cluster/cluster-state.ts";
-import { areBricksFull } from "../brick/cluster/placement/full-bricks.ts";
+import { areBricksFull } from "../brick/cluster/space/verdict.ts";
 import type { Platform } from "../brick/platform/platform.ts";
 import type { SnapshotRequest, SnapshotTaken } from "../brick/volume/attach/snapshot-taker.ts";
 import {

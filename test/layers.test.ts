@@ -313,6 +313,29 @@ test("state machines use no promises", () => {
   assert.deepEqual(wrong, []);
 });
 
+/** The files that make, send and store a brick's report of its space, and the one that reads it. */
+const spaceReporters = [
+  "brick/cluster/cluster-state.ts",
+  "brick/cluster/space/brick-space.ts",
+  "brick/upkeep/gc/gc.ts",
+  "control/control-options.ts",
+  "control/control.ts",
+  "control/membership/keepalive.ts",
+  "control/membership/space-reports.ts",
+  "control/node/brick-node.ts",
+  "control/state/bricks/brick-commands.ts",
+];
+
+test("whatever depends on a brick's space asks brick/cluster/space/", () => {
+  const wrong = product
+    .filter(({ path }) => !spaceReporters.includes(path))
+    .filter(({ text }) => codeLines(text).some(([line]) => /\bpressure\b/.test(line)));
+  assert.deepEqual(
+    wrong.map(({ path }) => path),
+    [],
+  );
+});
+
 test("every path listed in these architecture rules matches an existing file", () => {
   const stale = [...layers, ...launchers, simClock, browserCode, ...cores, ...coreDrivers].filter(
     (prefix) => !sources.some(({ path }) => path.startsWith(prefix) && !isTest(path)),

@@ -3,7 +3,7 @@ import type { ColdForm } from "./branches.ts";
 import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
 import { domainsOf, isLasting } from "./placement/failure-domain.ts";
 import { isOpenForUpkeep, lastingPlacement, stays } from "./placement/placement.ts";
-import { freeBytesOf } from "./space-pressure.ts";
+import { freeBytesOf } from "./space/brick-space.ts";
 
 /**
  * An erasure code k+m cuts each cold chunk into k data and m parity fragments, of which any k give

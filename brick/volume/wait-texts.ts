@@ -5,6 +5,7 @@ import {
   isReachable,
   replicasOf,
 } from "../cluster/cluster-state.ts";
+import { isOutOfSpace, paceOf } from "../cluster/space/brick-space.ts";
 import type { BrickNumber } from "../sizes.ts";
 
 /** The words for what a slow command waits for (slow-commands.ts). */
@@ -24,10 +25,10 @@ export function awaitedBricksText(state: ClusterState, bricks: readonly BrickNum
 function troubleOf(state: ClusterState, number: BrickNumber): string {
   const brick = brickOf(state, number);
   if (brick === undefined || !isReachable(brick)) return " (down)";
-  if (brick.pressure?.outOfSpace) return " (its file system is full)";
-  if (brick.pressure?.throttled) return " (throttling writes for lack of space)";
+  if (isOutOfSpace(brick)) return " (its file system is full)";
+  if (paceOf(brick) === "throttled") return " (throttling writes for lack of space)";
   if (brick.full) return " (full)";
-  return brick.pressure?.short ? " (short of space)" : "";
+  return paceOf(brick) === "short" ? " (short of space)" : "";
 }
 
 /** `late` are the replicas that hold up the shard's commits. Only its primary knows them. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { test } from "node:test";
-import { noPressure } from "../../brick/cluster/space-pressure.ts";
+import { noPressure } from "../../brick/cluster/space/brick-space.ts";
 import { healthText } from "../../tools/endisk/command-line/health-text.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import { selfSignedCertificate } from "../api/self-signed.ts";

@@ -4,9 +4,9 @@ import {
   isReachable,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { isOutOfSpace, isSpaceExhausted } from "../../brick/cluster/placement/full-bricks.ts";
-import { isLasting, writePlacement } from "../../brick/cluster/placement/placement.ts";
-import { canTakeWrite } from "../../brick/cluster/placement/redundancy.ts";
+import { isLasting } from "../../brick/cluster/placement/placement.ts";
+import { isOutOfSpace, paceOf } from "../../brick/cluster/space/brick-space.ts";
+import { verdict } from "../../brick/cluster/space/verdict.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import {
   copiesWritable,
@@ -38,8 +38,7 @@ export function spaceProblems(facts: HealthInput): Finding[] {
 
 /** Whether too few bricks have space for the volume's new data, so that writes wait or fail. */
 export function lacksSpace(state: ClusterState, volume: VolumeRecord): boolean {
-  const isAnyFull = Object.values(state.bricks).some((brick) => brick.full && isLasting(brick));
-  return isAnyFull && !canTakeWrite(state, volume, writePlacement(state, volume.copies).bricks);
+  return verdict(state, volume).is !== "write";
 }
 
 /** The volumes that have space for new data now, but would lack it with these `changed` bricks. */
@@ -63,7 +62,7 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
   const stopped = volumes.filter((volume) => lacksSpace(state, volume));
   if (stopped.length === 0) return null;
   const copies = Math.min(...stopped.map((volume) => volume.copies));
-  const isRefused = stopped.some((volume) => isSpaceExhausted(state, volume.copies));
+  const isRefused = stopped.some((volume) => verdict(state, volume).is === "refuse");
   const fate = isRefused ? "are refused" : "wait";
   const names = listText(stopped.map(({ name }) => name));
   const away = bricks.filter((brick) => !isReachable(brick) && !brick.full);
@@ -165,7 +164,7 @@ function reducedCapacities({ stats }: HealthInput): Finding[] {
 
 function throttledWrites({ state, stats }: HealthInput): Finding[] {
   const throttled = Object.values(state.bricks)
-    .filter((brick) => isReachable(brick) && brick.pressure?.throttled === true)
+    .filter((brick) => paceOf(brick) === "throttled")
     .map(({ number }) => number);
   if (throttled.length === 0) return [];
   const bytes = [...stats.values()].reduce((sum, next) => sum + next.reclaimableBytes, 0);

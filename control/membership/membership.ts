@@ -23,7 +23,7 @@ import { isDamaged } from "../state/shards/shard-commands.ts";
 import { isRaiseDeferred, looksComplete, looksDrained } from "./drained.ts";
 import type { Keepalive, ShardStatus } from "./keepalive.ts";
 import { nextQuiescence, type Quiescence } from "./quiescence.ts";
-import { notedSpace, shouldCommitSpace } from "./space-reports.ts";
+import { hasBecomeShort, notedSpace, shouldCommitSpace } from "./space-reports.ts";
 
 /**
  * A brick must stop serving before another takes over, even if it is only partitioned. So bricks
@@ -570,8 +570,7 @@ export function shortageCommands(
   const heard = tracker.heard.get(from)!;
   if (!mayGrant(tracker, state, from, heard.boot)) return [];
   const brick = brickOf(state, from)!;
-  const isNews = heard.keepalive.pressure?.short === true && brick.pressure?.short !== true;
-  return isNews ? spaceCommands(state, brick, heard) : [];
+  return hasBecomeShort(brick, heard.keepalive) ? spaceCommands(state, brick, heard) : [];
 }
 
 function spaceCommands(state: ClusterState, brick: BrickRecord, heard: HeardBrick): Command[] {

@@ -32,6 +32,10 @@ export function shouldCommitSpace(
   return brick.pressure === undefined || hasChanged(state, brick.pressure, pressure, capacityBytes);
 }
 
+export function hasBecomeShort(brick: BrickRecord, report: SpaceReport): boolean {
+  return report.pressure?.short === true && brick.pressure?.short !== true;
+}
+
 /** Returns the space report as it is committed, with used space rounded down to a whole step. */
 export function notedSpace({ capacityBytes, usedBytes, full, pressure }: SpaceReport): SpaceReport {
   const stepBytes = usedStepBytes(capacityBytes);

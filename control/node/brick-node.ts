@@ -5,7 +5,7 @@ import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import type { MachineFacts } from "../../brick/cluster/records/machine-record.ts";
 import { backgroundShareOf } from "../../brick/cluster/records/settings.ts";
-import { wantedByOthers } from "../../brick/cluster/space-pressure.ts";
+import { wantedByOthers } from "../../brick/cluster/space/brick-space.ts";
 import type { ClusterSecrets } from "../../brick/crypt/cluster-secrets.ts";
 import { KeyService } from "../../brick/crypt/key-service.ts";
 import { Keyring } from "../../brick/crypt/keyring.ts";

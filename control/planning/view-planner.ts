@@ -11,9 +11,9 @@ import {
   domainsOf,
   spreadOverDomains,
 } from "../../brick/cluster/placement/failure-domain.ts";
-import { isOutOfSpace } from "../../brick/cluster/placement/full-bricks.ts";
 import { pinsWithSpace } from "../../brick/cluster/placement/pins.ts";
 import { isLasting } from "../../brick/cluster/placement/placement.ts";
+import { isOutOfSpace } from "../../brick/cluster/space/brick-space.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { CommandOf } from "../state/commands.ts";
 import {

@@ -4,7 +4,8 @@ import {
   isLed,
   type ShardRecord,
 } from "../../brick/cluster/cluster-state.ts";
-import { isOutOfSpace, leavingForSpace } from "../../brick/cluster/placement/full-bricks.ts";
+import { leavingForSpace } from "../../brick/cluster/placement/full-bricks.ts";
+import { isOutOfSpace } from "../../brick/cluster/space/brick-space.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { isDamaged } from "../state/shards/shard-commands.ts";
 

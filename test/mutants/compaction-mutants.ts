@@ -83,7 +83,7 @@ export const compactionMutants: readonly Mutant[] = [
   ...inFile("brick/cluster/placement/debt.test.ts", [
     {
       name: "space: garbage that no sweep finds stops all compaction",
-      file: "brick/cluster/space-pressure.ts",
+      file: "brick/cluster/space/brick-space.ts",
       text: "throttled ? sweepsAheadMax * lastSweptBytes : storedBytes;",
       instead: "storedBytes;",
       scenario: "garbage that sweeps do not find stops counting as slack once hosts wait",
@@ -91,8 +91,8 @@ export const compactionMutants: readonly Mutant[] = [
     {
       name: "compaction: a full brick exerts no pressure",
       file: "brick/cluster/placement/debt.ts",
-      text: "!full || pressure!.throttled",
-      instead: "!full",
+      text: '!brick.full || paceOf(brick) === "throttled"',
+      instead: "!brick.full",
       scenario: "a full brick calls for compaction only if writes wait for it",
     },
   ]),

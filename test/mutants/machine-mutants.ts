@@ -426,8 +426,8 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "full machines: a drain and rebalancing wait for each other",
       file: "brick/cluster/placement/fair-share.ts",
-      text: "({ pressure }) => pressure",
-      instead: "({ moving, pressure }) => moving || pressure",
+      text: "all.some(isOutOfSpace)",
+      instead: "all.some((brick) => brick.moving || isOutOfSpace(brick))",
       scenario: "a drain ends even if other data must first move to the large machine",
     },
     {

@@ -73,7 +73,7 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "redundancy: primaries ask a pinned brick to fill its last tenth",
       file: "brick/cluster/placement/pins.ts",
-      text: "isPinOpen(state, pin) && mayGrowOn(state, pin)",
+      text: 'isPinOpen(state, pin) && mayTake(brickOf(state, pin), "background")',
       instead: "isPinOpen(state, pin)",
       scenario: "a pinned copy that does not fit leaves hosts their space",
     },
@@ -94,8 +94,8 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "uneven: one nearly full brick stops the way back from a code",
       file: "brick/upkeep/rewrite/grain-rewriter.ts",
-      text: "mayGrowOn(state, brick)",
-      instead: "Object.values(state.bricks).every(({ number }) => mayGrowOn(state, number))",
+      text: 'mayTake(brickOf(state, brick), "background")',
+      instead: 'Object.values(state.bricks).every((it) => mayTake(it, "background"))',
       scenario: "a form that takes more space goes around a nearly full brick",
     },
     {
@@ -136,7 +136,7 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "redundancy: primaries plan further copies on nearly full bricks",
       file: "brick/upkeep/repair/raise-plan.ts",
-      text: "(brick) => mayGrowOn(state, brick)",
+      text: '(brick) => mayTake(brickOf(state, brick), "background")',
       instead: "() => true",
       scenario: "third copies that do not fit leave hosts their space, until a brick is added",
     },

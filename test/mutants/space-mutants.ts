@@ -138,7 +138,7 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: hosts wait for a rebalancing that has nothing left to move",
-      file: "brick/cluster/placement/full-bricks.ts",
+      file: "brick/cluster/space/verdict.ts",
       text: "if (isAllMoved(state)) return",
       instead: "if (false) return",
       scenario: "writes are refused once nothing more can move, and go on when the pin ends",
@@ -152,9 +152,9 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: a brick that is down counts as full",
-      file: "brick/cluster/placement/full-bricks.ts",
-      text: "return !brick.full || (isReachable(brick) &&",
-      instead: "return (!brick.full && isReachable(brick)) || (isReachable(brick) &&",
+      file: "brick/cluster/space/verdict.ts",
+      text: 'fillOf(brick) !== "full"',
+      instead: 'isReachable(brick) && fillOf(brick) !== "full"',
       scenario:
         "if only a brick that is down has free space, writes wait for it instead of failing",
     },
@@ -169,7 +169,7 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: writes are refused while data move to a new brick",
-      file: "brick/cluster/placement/full-bricks.ts",
+      file: "brick/cluster/space/verdict.ts",
       text: "return isBalancing || stranded",
       instead: "return stranded",
       scenario: "writes wait while data move to a new brick, also with a pinned volume",
@@ -193,7 +193,7 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: a full file system refuses writes while another brick reboots",
-      file: "brick/cluster/placement/full-bricks.ts",
+      file: "brick/cluster/space/verdict.ts",
       text: "leavingForSpace(state, [], () => true)",
       instead: "leavingForSpace(state)",
       scenario: "with one file system full and another brick down, writes do not fail as no_space",
@@ -265,7 +265,7 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: writes are refused as the last deleted volume goes",
-      file: "brick/cluster/placement/full-bricks.ts",
+      file: "brick/cluster/space/verdict.ts",
       text: "isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);",
       instead: "false;",
       scenario: "writes are not refused just after the last deleted volume is destroyed",

@@ -6,8 +6,8 @@ import {
   isReachable,
   replicasWanted,
 } from "../cluster-state.ts";
+import { isOutOfSpace } from "../space/brick-space.ts";
 import { inOtherDomains, isLasting } from "./failure-domain.ts";
-import { isOutOfSpace } from "./full-bricks.ts";
 
 /**
  * Every write waits for the slowest of its bricks. So an impaired brick is *bypassed*: it leaves

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { SpacePressure } from "../brick-reports.ts";
 import type { ClusterState } from "../cluster-state.ts";
-import { noPressure } from "../space-pressure.ts";
+import { noPressure } from "../space/brick-space.ts";
 import { ClusterDebt } from "./debt.ts";
 
 /** The excess of a debt of 30 on three bricks of 1,000, the last of which has this report. */

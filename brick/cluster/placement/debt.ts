@@ -1,6 +1,6 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, type ClusterState, isReachable } from "../cluster-state.ts";
-import { noPressure, slackBytesOf } from "../space-pressure.ts";
+import { garbageOf, hasReported, paceOf, slackBytesOf } from "../space/brick-space.ts";
 import { secondDomainBytes, writableBytes } from "./fill-weights.ts";
 import { leavingForSpace } from "./full-bricks.ts";
 import { isLasting } from "./placement.ts";
@@ -31,12 +31,11 @@ export class ClusterDebt {
 
   constructor(state: ClusterState, self: BrickNumber) {
     this.#self = self;
-    this.#bricks = Object.values(state.bricks).filter((it) => isReachable(it) && it.pressure);
-    this.isShort = this.#bricks.some(({ pressure }) => pressure!.short || pressure!.throttled);
+    this.#bricks = Object.values(state.bricks).filter((it) => isReachable(it) && hasReported(it));
+    this.isShort = this.#bricks.some((brick) => paceOf(brick) !== "free");
     const leaving = leavingForSpace(state);
     this.areWritesThrottled = this.#bricks.some(
-      ({ number, pressure, isBypassed }) =>
-        pressure!.throttled && !leaving.has(number) && !isBypassed,
+      (brick) => paceOf(brick) === "throttled" && !leaving.has(brick.number) && !brick.isBypassed,
     );
     const used = new Set(Object.values(state.volumes).flatMap(({ shards }) => shards));
     const led = Map.groupBy(used, (shard) => state.shards[shard]?.primary);
@@ -70,7 +69,7 @@ export class ClusterDebt {
     const debtOf = this.#freshDebt(ownBytes);
     // A full brick gets overwrites only if no other can take its place. They then wait for it.
     const onBricks = this.#bricks
-      .filter(({ full, pressure }) => !full || pressure!.throttled)
+      .filter((brick) => !brick.full || paceOf(brick) === "throttled")
       .map((brick) => {
         const slackBytes = slackBytesOf(brick);
         if (slackBytes <= 0) return Number.POSITIVE_INFINITY;
@@ -82,7 +81,7 @@ export class ClusterDebt {
   /** The mean debt for each byte of data. */
   meanShare(ownBytes: number): number {
     const debtBytes = this.#sum(this.#freshDebt(ownBytes));
-    const dataBytes = this.#sum(({ pressure }) => pressure!.storedBytes - pressure!.hiddenBytes);
+    const dataBytes = this.#sum((it) => garbageOf(it).storedBytes - garbageOf(it).hiddenBytes);
     return debtBytes / Math.max(1, dataBytes);
   }
 
@@ -107,6 +106,6 @@ export class ClusterDebt {
   }
 }
 
-function reportedDebt({ pressure = noPressure }: BrickRecord): number {
-  return pressure.debtBytes ?? 0;
+function reportedDebt(brick: BrickRecord): number {
+  return garbageOf(brick).debtBytes;
 }

@@ -7,6 +7,7 @@ import {
   isReachable,
   usedShareOf,
 } from "../cluster-state.ts";
+import { isOutOfSpace } from "../space/brick-space.ts";
 import { widthOf } from "../volume-codes.ts";
 import { domainsOf, lacksSecondDomain, numbersOf } from "./failure-domain.ts";
 import { isLargeDomain, isLasting, isOpenForUpkeep } from "./placement.ts";
@@ -36,7 +37,7 @@ export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
 export function strandedBricks(state: ClusterState): BrickRecord[] {
   const all = Object.values(state.bricks);
   if (state.rebalance === "off" || !all.some(({ full }) => full)) return [];
-  if (all.some(({ pressure }) => pressure?.outOfSpace)) return [];
+  if (all.some(isOutOfSpace)) return [];
   const volumes = Object.values(state.volumes);
   const copies = volumes.reduce((most, volume) => Math.max(most, volume.copies), 0);
   const lasting = all.filter(isLasting);

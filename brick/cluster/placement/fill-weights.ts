@@ -1,5 +1,6 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { brickOf, type ClusterState } from "../cluster-state.ts";
+import { isOutOfSpace } from "../space/brick-space.ts";
 import { type DomainOf, domainsFor, domainsOf, isLasting } from "./failure-domain.ts";
 
 /** Space that new chunks may take on a brick. */
@@ -70,7 +71,7 @@ export function secondDomainBytes(
   if (strictOf === null) return Number.POSITIVE_INFINITY;
   const lasting = spacesIn(strictOf, bytesByBrick).filter(({ number }) => {
     const brick = brickOf(state, number);
-    return brick !== undefined && isLasting(brick) && !brick.pressure?.outOfSpace;
+    return brick !== undefined && isLasting(brick) && !isOutOfSpace(brick);
   });
   const [, ...smaller] = [...bytesByDomain(lasting).values()].sort((a, b) => b - a);
   if (smaller.length === 0) return Number.POSITIVE_INFINITY;

@@ -1,8 +1,6 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
-import { isSpaceComing } from "../space-freed.ts";
-import { areTooFew } from "./failure-domain.ts";
-import { isAllMoved, strandedBricks } from "./fair-share.ts";
+import { isOutOfSpace } from "../space/brick-space.ts";
 import { isLasting } from "./placement.ts";
 
 /**
@@ -10,11 +8,6 @@ import { isLasting } from "./placement.ts";
  * that has reached its capacity takes no new data, and otherwise works as before. A brick whose
  * file system is full cannot keep map replicas either, and is treated as if it were down.
  */
-
-/** Whether the brick is full, and its file system has no space for map entries either. */
-export function isOutOfSpace(brick: BrickRecord | undefined): boolean {
-  return brick?.pressure?.outOfSpace === true;
-}
 
 /**
  * The bricks that are out of space and are treated as down: they leave their shards' views, and
@@ -53,48 +46,4 @@ export function spaceInView(
   if (out.length === 0) return "space";
   const leaving = leavingForSpace(state, alsoOut);
   return out.every((brick) => leaving.has(brick)) ? "soon" : "none";
-}
-
-/** Whether new data with this many copies does not fit, and waiting would not help. */
-export function isSpaceExhausted(state: ClusterState, copies: number): boolean {
-  // Space may still come: the leader destroys deleted volumes to free it.
-  const isDestroying =
-    Object.keys(state.deleted).length > 0 ||
-    isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);
-  return !isDestroying && areBricksFull(state, copies) && !mayRebalanceFreeSpace(state);
-}
-
-/** Pins and failure domains can keep a stranded brick below its share. Hosts do not wait then. */
-function mayRebalanceFreeSpace(state: ClusterState): boolean {
-  const stranded = strandedBricks(state);
-  if (isAllMoved(state)) return stranded.some(({ rebalancing }) => !rebalancing);
-  const isRunning = (brick: BrickRecord) => brick.rebalancing && isReachable(brick);
-  const isBalancing = state.rebalance !== "off" && Object.values(state.bricks).some(isRunning);
-  return isBalancing || stranded.length > 0;
-}
-
-/**
- * Whether too few bricks or failure domains have space for this many copies. A brick that is down
- * counts with its free space, and so does a full brick that is still reclaiming garbage.
- */
-export function areBricksFull(state: ClusterState, copies: number): boolean {
-  const lasting = Object.values(state.bricks).filter(isLasting);
-  // Count down bricks as able to replace those with a full file system, since they will return.
-  const leaving = leavingForSpace(state, [], () => true);
-  const counted = lasting.filter(({ number }) => !leaving.has(number));
-  const hopeful = counted.filter((brick) => {
-    return !brick.full || (isReachable(brick) && brick.pressure?.reclaiming === true);
-  });
-  return areTooFew(state, hopeful, copies, counted);
-}
-
-/**
- * Whether small chunks may be embedded in the map log entries sent to these replicas. If not, they
- * are stored like large chunks, which can be throttled and placed on emptier bricks.
- */
-export function takeInlineChunks(state: ClusterState, replicas: readonly BrickNumber[]): boolean {
-  return replicas.every((number) => {
-    const brick = brickOf(state, number);
-    return brick?.pressure?.short !== true && !isOutOfSpace(brick);
-  });
 }

@@ -1,9 +1,8 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { brickOf, type ClusterState, type VolumeRecord } from "../cluster-state.ts";
+import { isOutOfSpace, mayTake } from "../space/brick-space.ts";
 import { domainCount } from "./failure-domain.ts";
-import { isOutOfSpace } from "./full-bricks.ts";
 import { isLasting, isOpenForUpkeep } from "./placement.ts";
-import { mayGrowOn } from "./slack.ts";
 
 /**
  * A volume may have a pinned copy: a full copy on one brick, so that this brick's disk alone can
@@ -80,7 +79,7 @@ export function isPinOpen(state: ClusterState, pin: BrickNumber): boolean {
 
 /** Whether a pinned brick may fetch what it lacks now. That work leaves hosts their space. */
 export function mayPinCatchUp(state: ClusterState, pin: BrickNumber): boolean {
-  return isPinOpen(state, pin) && mayGrowOn(state, pin);
+  return isPinOpen(state, pin) && mayTake(brickOf(state, pin), "background");
 }
 
 /** The volume's pinned brick if it accepts new data now. Otherwise null, and writes skip it. */

@@ -1,7 +1,13 @@
 import { assert } from "../../assert.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, usedShareOf } from "../cluster-state.ts";
-import { freeBytesOf, writableBytesOf } from "../space-pressure.ts";
+import {
+  freeBytesOf,
+  isOutOfSpace,
+  mayTake,
+  paceOf,
+  writableBytesOf,
+} from "../space/brick-space.ts";
 import {
   apartFirst,
   type DomainOf,
@@ -210,8 +216,8 @@ function isBypassed(brick: BrickRecord): boolean {
   return brick.isBypassed === true;
 }
 
-function canTake({ reachable, full, spare }: BrickRecord): boolean {
-  return reachable && !full && !spare;
+function canTake(brick: BrickRecord): boolean {
+  return brick.reachable && !brick.spare && mayTake(brick, "new");
 }
 
 /**
@@ -249,7 +255,7 @@ export function localCopyPlacement(
     const isFirst =
       brick !== undefined &&
       takesNew(brick) &&
-      brick.pressure?.short !== true &&
+      paceOf(brick) === "free" &&
       !isCrowded(brick, clusterUsedShare(state), crowdedGateway) &&
       !isAheadInLargeDomain(state, brick, copies);
     return writePlacement(state, copies, isFirst ? gateway : null);
@@ -343,7 +349,7 @@ export function isCrowded(
   // Tolerate less imbalance as the cluster fills up.
   const marginShare = Math.min(above, (1 - clusterShare) * aboveFree);
   const isAbove = usedShareOf([brick]) > Math.max(least, clusterShare + marginShare);
-  return isAbove || brick.pressure?.outOfSpace === true;
+  return isAbove || isOutOfSpace(brick);
 }
 
 /**

@@ -6,9 +6,15 @@ import {
   decodeChunkMark,
 } from "../../chunk/mark-messages.ts";
 import type { SpacePressure } from "../../cluster/brick-reports.ts";
-import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { markPassOf, mayGetReleases, mayKeepMarks } from "../../cluster/epochs.ts";
-import { type GarbageBytes, hiddenShareOf } from "../../cluster/space-pressure.ts";
+import {
+  fillOf,
+  type GarbageBytes,
+  garbageOf,
+  hiddenShareOf,
+  paceOf,
+} from "../../cluster/space/brick-space.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { pendingChunkNames } from "../../map/replica/pending-changes.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -174,8 +180,9 @@ export class Gc {
     store.protection.advanceTo(state.gcEpoch);
     store.marks.mayKeep = mayKeepMarks(state, self, store.superblock.boot);
     const own = brickOf(state, self);
-    if (own?.pressure && own.boot < store.superblock.boot)
-      this.#inheritedBytes = own.pressure.deadBytes;
+    if (own !== undefined && own.boot < store.superblock.boot) {
+      this.#inheritedBytes = garbageOf(own).deadBytes;
+    }
     this.#ledger.onState(state, this.#totals(), this.#nowMs());
     const release = this.#seen && releaseBetween(this.#seen, state);
     const isNewPass = this.#seen === null || markPassOf(this.#seen) !== markPassOf(state);
@@ -322,7 +329,7 @@ export class Gc {
   #urgency(): number {
     const { gauge } = this.#deps.store;
     const isAwaited = Object.values(this.#deps.state().bricks).some(
-      (brick) => isReachable(brick) && (brick.pressure?.throttled || brick.pressure?.reclaiming),
+      (brick) => paceOf(brick) === "throttled" || fillOf(brick) === "reclaiming",
     );
     if (isAwaited) return 1;
     return Math.min(1, this.#ownGarbage().deadBytes / Math.max(1, gauge.headroomBytes()));

@@ -1,5 +1,5 @@
 import { getKeysMax } from "../../chunk/chunk-messages.ts";
-import { growSlackMin } from "../../cluster/placement/slack.ts";
+import { hostsShare } from "../../cluster/space/brick-space.ts";
 import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -26,10 +26,10 @@ const requestMsMax = 1000;
 /** The most requests that may wait. Further ones fail, and are repeated by the next walk. */
 const requestsMax = 256;
 /**
- * Primaries stop raising redundancy at `growSlackMin`, but know this brick's space only from its
+ * Primaries stop raising redundancy at `hostsShare`, but know this brick's space only from its
  * last report. So the brick itself refuses such copies below this free share of its capacity.
  */
-const raiseFreeShareMin = (3 / 4) * growSlackMin;
+const raiseFreeShareMin = (3 / 4) * hostsShare;
 
 /** A request that has not been answered yet. */
 interface Pending {

@@ -1,12 +1,12 @@
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
-import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+import { brickOf, type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
 import {
   copiesFor,
   isWriteUnsafe,
   type RecordRedundancy,
 } from "../../cluster/placement/redundancy.ts";
-import { mayGrowOn } from "../../cluster/placement/slack.ts";
+import { mayTake } from "../../cluster/space/brick-space.ts";
 import { codeObstacle } from "../../cluster/volume-codes.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { copyBytesOf, partBytesOf } from "../../map/table/stored-parts.ts";
@@ -76,10 +76,10 @@ export function planRedundancy(
   isLeftToCoder: (extent: Extent) => boolean,
 ): (RepairTask | DeferredTask | "stuck")[] {
   const extent = extents.reduce((a, b) => (b.holders.length < a.holders.length ? b : a));
-  const plan = (copies: number, mayTake?: (brick: BrickNumber) => boolean) =>
+  const plan = (copies: number, hasSpace?: (brick: BrickNumber) => boolean) =>
     extent.dataFragments === undefined
-      ? planRepairs(state, { copies, pins: wanted.pins }, grain, extents, mayTake)
-      : planFragmentRepairs(state, copies, grain, extent, mayTake);
+      ? planRepairs(state, { copies, pins: wanted.pins }, grain, extents, hasSpace)
+      : planFragmentRepairs(state, copies, grain, extent, hasSpace);
   const { copies, copiesMade } = copiesFor(wanted, extent);
   const repairs = plan(copiesMade);
   if (work === "repair") {
@@ -94,7 +94,7 @@ export function planRedundancy(
   const blockedBytes = partBytesOf(extent) * (extent.dataFragments ? 1 : copies - copiesMade);
   const isUnsafe = ({ kept, targets }: RepairTask) =>
     extent.dataFragments === undefined && isWriteUnsafe(state, [...kept, ...targets], copies);
-  return plan(copies, (brick) => mayGrowOn(state, brick)).map((task) =>
+  return plan(copies, (brick) => mayTake(brickOf(state, brick), "background")).map((task) =>
     task === "stuck" || isUnsafe(task) ? { blockedBytes } : task,
   );
 }

@@ -4,6 +4,7 @@ import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { numbersOf } from "../../cluster/placement/failure-domain.ts";
 import { isPinOpen } from "../../cluster/placement/pins.ts";
 import { isWriteUnsafe, redundancyOf, writingCount } from "../../cluster/placement/redundancy.ts";
+import { paceOf } from "../../cluster/space/brick-space.ts";
 import { canCodeNow, changesForm } from "../../cluster/volume-codes.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
@@ -142,7 +143,7 @@ export class Coder {
     }
     found.hasTasks ||= plans.length > 0;
     if (!walk.isRewriting) return true;
-    const isShort = Object.values(state().bricks).some(({ pressure }) => pressure?.short);
+    const isShort = Object.values(state().bricks).some((brick) => paceOf(brick) !== "free");
     const batchChunks = isShort || share.areHostsBusy ? 1 : idleBatchChunks;
     let chunkCount = 0;
     const batches = Map.groupBy(plans, ({ task }) => {

@@ -11,7 +11,7 @@ import { isInWritePath } from "../../cluster/placement/bypass.ts";
 import { numbersOf } from "../../cluster/placement/failure-domain.ts";
 import { stays, takesNew } from "../../cluster/placement/placement.ts";
 import { canTakeWrite, copiesNeeded, type Redundancy } from "../../cluster/placement/redundancy.ts";
-import { slackBytesOf } from "../../cluster/space-pressure.ts";
+import { mayTake, obeysReleases } from "../../cluster/space/brick-space.ts";
 import { isAsWritten } from "../../map/table/grain.ts";
 import type { Debt } from "../../map/table/grain-splice.ts";
 import { partsOf } from "../../map/table/stored-parts.ts";
@@ -106,9 +106,8 @@ export function hasSlackFor(state: ClusterState, copies: number): boolean {
   return canTakeWrite(state, { copies, degradedWrites: false }, bricks);
 }
 
-/** Reports lag behind the copies in flight, so a brick needs a margin beyond its reserve. */
 export function hasSlack(brick: BrickRecord): boolean {
-  return takesNew(brick) && slackBytesOf(brick) > (brick.pressure?.reserveBytes ?? 0) / 8;
+  return takesNew(brick) && mayTake(brick, "unsharing");
 }
 
 /** What a rewrite can store while bricks are down. Repair and pinned copies add the rest later. */
@@ -138,13 +137,9 @@ export function allowDegradedWrites(state: ClusterState): boolean {
 
 /** Whether every holder of these chunks would drop its copy at once. */
 export function areReleasable(state: ClusterState, sources: readonly Source[]): boolean {
-  const isReady = (brick: BrickNumber) => obeysReleases(state, brick) || isGone(state, brick);
+  const isReady = (brick: BrickNumber) =>
+    obeysReleases(brickOf(state, brick)) || isGone(state, brick);
   return sources.every(({ holders }) => holders.every(isReady));
-}
-
-export function obeysReleases(state: ClusterState, number: BrickNumber): boolean {
-  const brick = brickOf(state, number);
-  return isReachable(brick) && brick!.pressure?.ignoresReleases !== true;
 }
 
 /** Asks one holder of each chunk whether other grains name it. Null if one has not answered. */
@@ -155,7 +150,7 @@ export async function askSharing(
 ): Promise<Sharing | null> {
   const sharing = new Map<Source, "shared" | "unsure">();
   const bestHolder = ({ holders }: Source) =>
-    holders.find((brick) => obeysReleases(state, brick)) ??
+    holders.find((brick) => obeysReleases(brickOf(state, brick))) ??
     holders.find((brick) => isReachable(brickOf(state, brick)));
   const asked = [...Map.groupBy(sources, bestHolder)].map(async ([brick, all]) => {
     if (brick === undefined) for (const source of all) sharing.set(source, "unsure");
@@ -166,7 +161,7 @@ export async function askSharing(
       );
       const areShared = await calls.request(brick, chunkSharedMessage, keys);
       if (areShared?.length !== some.length) return false;
-      const answer = obeysReleases(state, brick) ? "shared" : "unsure";
+      const answer = obeysReleases(brickOf(state, brick)) ? "shared" : "unsure";
       for (const [at, source] of some.entries()) if (areShared[at]) sharing.set(source, answer);
     }
     return true;

@@ -7,8 +7,7 @@ import {
   localCopyPlacement,
   repairPlacement,
 } from "../../cluster/placement/placement.ts";
-import { growSlackMin, slackOf } from "../../cluster/placement/slack.ts";
-import { hiddenShareOf } from "../../cluster/space-pressure.ts";
+import { hiddenShareOf, isAnyBrickTight, obeysReleases } from "../../cluster/space/brick-space.ts";
 import { changesForm } from "../../cluster/volume-codes.ts";
 import { preservedWith } from "../../map/replica/grain-records.ts";
 import type { ReplacedRecord, Replica } from "../../map/replica/replica-state.ts";
@@ -27,7 +26,6 @@ import {
   hasSlack,
   hasSlackFor,
   isDegraded,
-  obeysReleases,
   planCompaction,
   redundancyNow,
 } from "./compaction-plan.ts";
@@ -144,14 +142,12 @@ export class Compactor {
       );
     const debtBytes = sum("bytes");
     const excess = cluster.excess(debtBytes);
-    const ready = Object.values(state.bricks).map(
-      ({ number, status }) => obeysReleases(state, number) || status,
-    );
+    const ready = Object.values(state.bricks).map((brick) => obeysReleases(brick) || brick.status);
     const space = [cluster.isShort, cluster.areWritesThrottled, hasSlackFor(state, 2)];
     const news = `${this.#deps.sweptEpoch()} ${space} ${this.#deps.isRepairing()} ${ready}`;
     const need = {
       isPressed: excess > 1 && debtBytes > 0,
-      isTight: slackOf(state) < growSlackMin,
+      isTight: isAnyBrickTight(state),
       news,
       compactedCount: this.counters.grains,
     };

@@ -18,7 +18,7 @@ import {
   redundancyOf,
   strictestOf,
 } from "../../cluster/placement/redundancy.ts";
-import { mayGrowOn } from "../../cluster/placement/slack.ts";
+import { mayTake } from "../../cluster/space/brick-space.ts";
 import { costOf } from "../../cluster/volume-codes.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { droppedKeysMax } from "../../map/messages/entry-tail.ts";
@@ -102,7 +102,8 @@ export function bricksWithSpaceFor(state: ClusterState, task: RewriteTask) {
     parts.some(({ source }) => source.holders.length / (source.dataFragments ?? 1) < costOf(task)),
   );
   return (brick: BrickNumber) =>
-    !isGrowing || (takesNew(brickOf(state, brick)!) && mayGrowOn(state, brick));
+    !isGrowing ||
+    (takesNew(brickOf(state, brick)!) && mayTake(brickOf(state, brick), "background"));
 }
 
 /** A task with the bytes of its new chunks. */
@@ -289,9 +290,9 @@ export class GrainRewriter {
       ),
     ];
     const orderFor = (source: Source) => batchOrder ?? replacingOrder(state, copies, source, pins);
-    const mayTake = bricksWithSpaceFor(state, task);
+    const hasSpace = bricksWithSpaceFor(state, task);
     const roomyOrder = (key: Buffer, first: readonly BrickNumber[]) => {
-      const roomy = writePlacement(state, copies).orderNear(key).filter(mayTake);
+      const roomy = writePlacement(state, copies).orderNear(key).filter(hasSpace);
       return [...new Set([...first, ...roomy])];
     };
     const handles = chunks.flatMap((chunk, at) => {
@@ -308,7 +309,7 @@ export class GrainRewriter {
       };
       if (form.dataFragments !== undefined) {
         void this.#fragments
-          .store(state, task, { key, origin, content }, source.holders, mayTake)
+          .store(state, task, { key, origin, content }, source.holders, hasSpace)
           .then(noteHolders);
         return [];
       }

@@ -1,7 +1,7 @@
 import { type ClusterState, isReachable, type VolumeRecord } from "../../cluster/cluster-state.ts";
 import { writableBytesOn } from "../../cluster/placement/fill-weights.ts";
 import { projectOf, quotaOf } from "../../cluster/records/projects.ts";
-import { freeBytesOf } from "../../cluster/space-pressure.ts";
+import { freeBytesOf } from "../../cluster/space/brick-space.ts";
 import { costOf } from "../../cluster/volume-codes.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { Worker, Workers } from "../../platform/workers.ts";

@@ -31,6 +31,7 @@ import {
   missingPin,
   writingCount,
 } from "../../cluster/placement/redundancy.ts";
+import { paceOf } from "../../cluster/space/brick-space.ts";
 import { runSlots, slotBytes } from "../../log/slot-table.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
@@ -311,7 +312,7 @@ export class ChunkWriter {
 
   /** Whether the brick is short of space and may throttle puts, which is no sign of ill health. */
   #mayHoldBack(brick: BrickNumber): boolean {
-    return brickOf(this.#context.state(), brick)?.pressure?.short === true;
+    return paceOf(brickOf(this.#context.state(), brick)) !== "free";
   }
 
   #placementOf({ purpose, withLocalCopy, volume }: Storing): Placement {

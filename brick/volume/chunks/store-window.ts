@@ -1,4 +1,5 @@
-import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { paceOf, reserveBytesOf } from "../../cluster/space/brick-space.ts";
 
 /**
  * A brick takes a chunk for live data from the moment it is stored, but the data that it replaces
@@ -16,8 +17,8 @@ const sizes = new WeakMap<ClusterState["bricks"], number>();
 function windowBytesOf({ bricks }: ClusterState): number {
   let bytes = sizes.get(bricks);
   if (bytes === undefined) {
-    const short = Object.values(bricks).filter((it) => isReachable(it) && it.pressure?.short);
-    bytes = reserveShare * Math.min(...short.map(({ pressure }) => pressure!.reserveBytes));
+    const short = Object.values(bricks).filter((it) => paceOf(it) !== "free");
+    bytes = reserveShare * Math.min(...short.map(reserveBytesOf));
     sizes.set(bricks, bytes);
   }
   return bytes;

@@ -1,5 +1,5 @@
-import { isSpaceExhausted } from "../../cluster/placement/full-bricks.ts";
 import { replacingOrder } from "../../cluster/placement/placement.ts";
+import { verdict } from "../../cluster/space/verdict.ts";
 import { type Extent, hasChunk } from "../../map/table/grain.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
 import type { ChunkToStore, StoreHandle, StoreOutcome } from "../chunks/chunk-writer.ts";
@@ -20,7 +20,7 @@ const refusalDelayMs = 1000;
 /** Whether a write that has found no space since `sinceMs` is to be refused now. */
 export function isRefusalDue(attached: AttachedVolume, sinceMs: number): boolean {
   if (attached.nowMs() - sinceMs < refusalDelayMs) return false;
-  return isSpaceExhausted(attached.state(), attached.record.copies);
+  return verdict(attached.state(), attached.record).is === "refuse";
 }
 
 /**

@@ -1,10 +1,10 @@
 import { assert } from "../../assert.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { newOwner, noOwner, type OwnedKey, type Owner } from "../../chunk/owner.ts";
-import { replicasOf, shardOf } from "../../cluster/cluster-state.ts";
-import { takeInlineChunks } from "../../cluster/placement/full-bricks.ts";
+import { brickOf, replicasOf, shardOf } from "../../cluster/cluster-state.ts";
 import { openPin } from "../../cluster/placement/pins.ts";
 import { canReferTo, copiesNeeded } from "../../cluster/placement/redundancy.ts";
+import { mayTake } from "../../cluster/space/brick-space.ts";
 import type { GroupPart, MapChange } from "../../map/messages/group.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import { lostKey } from "../../map/table/grain.ts";
@@ -166,7 +166,7 @@ export class PieceWrite {
     const replicas = replicasOf(view);
     const pin = openPin(state, attached.record);
     if (pin !== null && !replicas.includes(pin)) return false;
-    if (!takeInlineChunks(state, replicas)) return false;
+    if (!replicas.every((brick) => mayTake(brickOf(state, brick), "inline"))) return false;
     return replicas.length >= copiesNeeded(state, attached.record);
   }
 

@@ -5,13 +5,13 @@ import {
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
 import { isLasting } from "../../cluster/placement/failure-domain.ts";
-import { mayGrowOn } from "../../cluster/placement/slack.ts";
 import {
   type RestoreDamage,
   restoreFaultMax,
   unrestoredGrains,
 } from "../../cluster/records/restore.ts";
 import type { BackupGrain, VolumeBackup } from "../../cluster/snapshot-source.ts";
+import { mayTake } from "../../cluster/space/brick-space.ts";
 import { changesForm, widthOf } from "../../cluster/volume-codes.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Clock, TimerHandle } from "../../platform/platform.ts";
@@ -427,7 +427,7 @@ export class VolumeRestore implements Restoring {
 export function awaitsConversion(state: ClusterState, volume: VolumeRecord): boolean {
   if (!changesForm(volume)) return false;
   const bricks = Object.values(state.bricks).filter(isLasting);
-  const open = bricks.filter(({ number }) => mayGrowOn(state, number));
+  const open = bricks.filter((brick) => mayTake(brick, "background"));
   return open.length < Math.min(bricks.length, widthOf(volume));
 }
 

@@ -8,8 +8,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { secondDomainBytes } from "../../../brick/cluster/placement/fill-weights.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
-import { growSlackMin } from "../../../brick/cluster/placement/slack.ts";
-import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
+import { freeBytesOf, hostsShare } from "../../../brick/cluster/space/brick-space.ts";
 import { type Code, changesForm, costOf, widthOf } from "../../../brick/cluster/volume-codes.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type Facts, isCounted } from "../../health/safety.ts";
@@ -176,7 +175,7 @@ function spacesOf({ state, stats }: Facts) {
     .map((brick) => {
       const { usedBytes = brick.usedBytes, freeBytes = freeBytesOf(brick) } =
         stats.get(brick.number) ?? {};
-      const growBytes = Math.max(0, freeBytes - growSlackMin * brick.capacityBytes);
+      const growBytes = Math.max(0, freeBytes - hostsShare * brick.capacityBytes);
       return { brick, usedBytes, freeBytes, growBytes };
     });
 }

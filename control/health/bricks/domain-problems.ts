@@ -10,7 +10,7 @@ import {
   isLasting,
 } from "../../../brick/cluster/placement/failure-domain.ts";
 import { machineName } from "../../../brick/cluster/placement/machines.ts";
-import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
+import { freeBytesOf } from "../../../brick/cluster/space/brick-space.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { voteSpread } from "../../planning/voters.ts";
 import { counted, listText } from "../../state/counted-text.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
-import { noPressure } from "../../../brick/cluster/space-pressure.ts";
+import { noPressure } from "../../../brick/cluster/space/brick-space.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { noCounts } from "../../../brick/upkeep/rewrite/code-counts.ts";
 import { codeGoal } from "../../../brick/upkeep/rewrite/code-goal.ts";

@@ -1,7 +1,7 @@
 import { branchesReadBy } from "../../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
-import { growSlackMin, slackOf } from "../../../brick/cluster/placement/slack.ts";
+import { isAnyBrickTight } from "../../../brick/cluster/space/brick-space.ts";
 import {
   canCodeNow,
   changesForm,
@@ -49,7 +49,7 @@ function standstill({ state, stats }: Facts, volume: VolumeRecord): string {
   const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
   if (isRepairing) return "missing copies come first";
   const mayGrow = volume.dataFragments !== 4 || volume.copiesMade !== undefined;
-  if (!mayGrow || slackOf(state) >= growSlackMin) return "";
+  if (!mayGrow || !isAnyBrickTight(state)) return "";
   return `${hostsSpaceText}, so no data go to a form that takes more space: free some, add a brick, or set the former code again`;
 }
 

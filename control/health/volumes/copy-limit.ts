@@ -7,7 +7,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { isShardLost, shardLosses } from "../../../brick/cluster/losses.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
-import { growSlackMin, mayGrowOn } from "../../../brick/cluster/placement/slack.ts";
+import { hostsShare, mayTake } from "../../../brick/cluster/space/brick-space.ts";
 import {
   codeObstacle,
   offeredCodeOf,
@@ -57,13 +57,13 @@ export function copyLimit(state: ClusterState): CopyLimit | null {
 }
 
 /** Why work that takes more space stops before the bricks are full. */
-export const hostsSpaceText = `the last ${100 * growSlackMin} % of a brick are left to hosts`;
+export const hostsSpaceText = `the last ${100 * hostsShare} % of a brick are left to hosts`;
 
 /** Why further copies of `blockedBytes` are not made. Null unless that is for lack of space. */
 export function raiseLimit(state: ClusterState, blockedBytes: number): CopyLimit | null {
   const volume = widenedVolumes(state).at(-1);
   const isTight = Object.values(state.bricks).some(
-    (brick) => isLasting(brick) && (brick.full || !mayGrowOn(state, brick.number)),
+    (brick) => isLasting(brick) && (brick.full || !mayTake(brick, "background")),
   );
   if (volume === undefined || blockedBytes === 0 || !isTight) return null;
   const { name, copiesMade, dataFragments } = volume;

@@ -3,7 +3,7 @@ import {
   type ClusterState,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { mayGrowOn } from "../../../brick/cluster/placement/slack.ts";
+import { mayTake } from "../../../brick/cluster/space/brick-space.ts";
 import { progressOf } from "../../../brick/metrics/progress.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { Volume } from "../../api/resources/cluster-resources.ts";
@@ -73,7 +73,7 @@ function waitsFor(state: ClusterState, pin: BrickNumber): string {
   if (!brick.reachable) return `brick ${pin} must be up; its pinned copy then catches up`;
   if (brick.isBypassed) return `brick ${pin} is bypassed: check its disk, ${another}`;
   if (brick.full) return `brick ${pin} is full: free some space there, ${another}`;
-  return mayGrowOn(state, pin)
+  return mayTake(brick, "background")
     ? ""
     : `${hostsSpaceText}: free some space on brick ${pin}, ${another}`;
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { ShardRecord } from "../../../brick/cluster/cluster-state.ts";
 import { pinsWithSpace } from "../../../brick/cluster/placement/pins.ts";
-import { noPressure } from "../../../brick/cluster/space-pressure.ts";
+import { noPressure } from "../../../brick/cluster/space/brick-space.ts";
 import { nextQuiescence, type Quiescence } from "../../membership/quiescence.ts";
 import { noHealth } from "../../state/bricks/brick-commands.ts";
 import { chainBricks, chainViewsMax, replicasNow } from "../../state/shards/shard-commands.ts";

@@ -1,13 +1,13 @@
 import {
-  type BrickRecord,
   type ClusterState,
   isReachable,
   replicasWanted,
 } from "../../../brick/cluster/cluster-state.ts";
 import { areTooFew } from "../../../brick/cluster/placement/failure-domain.ts";
-import { areBricksFull, leavingForSpace } from "../../../brick/cluster/placement/full-bricks.ts";
+import { leavingForSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
-import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
+import { freeBytesOf, isCounting } from "../../../brick/cluster/space/brick-space.ts";
+import { areBricksFull } from "../../../brick/cluster/space/verdict.ts";
 
 /** Decides when deleted volumes and old recovery points are destroyed to make space for writes. */
 
@@ -59,8 +59,6 @@ export function isShortageCertain(state: ClusterState, sinceMs: number, nowMs: n
 
 /** Whether some garbage is currently uncounted, so that the bricks appear fuller than they are. */
 export function isGarbageUncounted({ bricks, shards }: ClusterState): boolean {
-  const isCounting = (brick: BrickRecord) =>
-    isReachable(brick) && brick.pressure?.counting === true;
   return (
     Object.values(bricks).some(isCounting) ||
     shards.some(({ primary }) => !isReachable(bricks[primary]))

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
+import type { BrickRecord, ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
-import { isSpaceExhausted } from "../../../brick/cluster/placement/full-bricks.ts";
 import { repairPlacement } from "../../../brick/cluster/placement/placement.ts";
+import { verdict } from "../../../brick/cluster/space/verdict.ts";
 import type { Command } from "../commands.ts";
 import { replicasNow } from "../shards/shard-commands.ts";
 import { announcement, facts, TestCluster, uuid } from "../testing/test-cluster.ts";
@@ -38,6 +38,10 @@ function space(cluster: TestCluster, number: number, usedBytes: number, full = f
 
 function brick(cluster: TestCluster, number: number): BrickRecord {
   return cluster.state.bricks[number]!;
+}
+
+function isRefused(state: ClusterState): boolean {
+  return verdict(state, { copies: 2, degradedWrites: true }).is === "refuse";
 }
 
 test("a brick that joins a cluster with data receives data until it is about as full", () => {
@@ -91,7 +95,7 @@ function unevenCluster(): TestCluster {
 test("the last brick with space is rebalanced before writes are refused", () => {
   const cluster = unevenCluster();
   cluster.down(3);
-  assert.equal(isSpaceExhausted(cluster.state, 2), false);
+  assert.equal(isRefused(cluster.state), false);
   cluster.refused({ type: "beginRebalance", number: 3 });
   cluster.up(3);
   cluster.ok({ type: "beginRebalance", number: 3 });
@@ -99,7 +103,7 @@ test("the last brick with space is rebalanced before writes are refused", () => 
   space(cluster, 3, 0.92 * brick(cluster, 3).capacityBytes);
   cluster.ok({ type: "endRebalance", number: 3 });
   assert.deepEqual(bricksToRebalance(cluster.state), []);
-  assert.equal(isSpaceExhausted(cluster.state, 2), true);
+  assert.equal(isRefused(cluster.state), true);
 });
 
 test("writes do not wait for a rebalancing that is off, or has nothing to move", () => {
@@ -115,7 +119,7 @@ test("writes do not wait for a rebalancing that is off, or has nothing to move",
     const cluster = unevenCluster();
     cluster.ok(obstacle);
     assert.deepEqual(bricksToRebalance(cluster.state), [], obstacle.type);
-    assert.equal(isSpaceExhausted(cluster.state, 2), true, obstacle.type);
+    assert.equal(isRefused(cluster.state), true, obstacle.type);
   }
 });
 
@@ -142,20 +146,20 @@ test("pinned copies do not prevent rebalancing, because other data may move", ()
   const volume = { name: "blue", uuid: uuid(101), sizeBytes: 2 ** 30, copies: 2 };
   cluster.ok({ type: "createVolume", ...volume, degradedWrites: true });
   cluster.ok({ type: "pinVolume", name: "blue", brick: 2 });
-  assert.equal(isSpaceExhausted(cluster.state, 2), false);
+  assert.equal(isRefused(cluster.state), false);
 });
 
 test("writes wait while data move to a new brick, also with a pinned volume", () => {
   const cluster = unevenCluster();
   cluster.ok({ type: "pinVolume", name: "red", brick: 3 });
   space(cluster, 3, 0.96 * brick(cluster, 3).capacityBytes, true);
-  assert.equal(isSpaceExhausted(cluster.state, 2), true);
+  assert.equal(isRefused(cluster.state), true);
   join(cluster);
-  assert.equal(isSpaceExhausted(cluster.state, 2), false);
+  assert.equal(isRefused(cluster.state), false);
   // During a drain, the new brick no longer counts as stranded.
   cluster.ok({ type: "drainBrick", number: 1, drain: true });
   assert.deepEqual(strandedBricks(cluster.state), []);
-  assert.equal(isSpaceExhausted(cluster.state, 2), false);
+  assert.equal(isRefused(cluster.state), false);
 });
 
 test("a spare holds nothing until a brick is lost, and then takes its place", () => {

@@ -1,5 +1,6 @@
 import {
   type BrickRecord,
+  brickOf,
   type ClusterState,
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
@@ -11,7 +12,7 @@ import {
   strandedBricks,
 } from "../../../brick/cluster/placement/fair-share.ts";
 import { stays, takesNew } from "../../../brick/cluster/placement/placement.ts";
-import { mayGrowOn } from "../../../brick/cluster/placement/slack.ts";
+import { fillOf, isCounting, mayTake } from "../../../brick/cluster/space/brick-space.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
 /**
@@ -31,7 +32,7 @@ export function withReliefFor(
   state: ClusterState,
   unpinned: BrickNumber | undefined,
 ): ClusterState {
-  if (unpinned === undefined || mayGrowOn(state, unpinned)) return state;
+  if (unpinned === undefined || mayTake(brickOf(state, unpinned), "background")) return state;
   const bricks = { ...state.bricks };
   for (const brick of Object.values(bricks)) {
     if (takesNew(brick) && !brick.rebalancing) bricks[brick.number] = withGrowth(state, brick);
@@ -42,7 +43,7 @@ export function withReliefFor(
 /** The `strandedBricks` that are to be rebalanced, once the others are certain to be full. */
 export function bricksToRebalance(state: ClusterState): BrickRecord[] {
   const isUncertain = (brick: BrickRecord) =>
-    brick.full && isReachable(brick) && (brick.pressure?.reclaiming || brick.pressure?.counting);
+    fillOf(brick) === "reclaiming" || (brick.full && isCounting(brick));
   if (Object.values(state.bricks).some(isUncertain)) return [];
   return strandedBricks(state).filter((brick) => isReachable(brick) && !brick.rebalancing);
 }

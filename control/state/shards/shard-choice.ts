@@ -9,8 +9,8 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { lossChecksOf } from "../../../brick/cluster/losses.ts";
 import { spreadOverDomains } from "../../../brick/cluster/placement/failure-domain.ts";
-import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
+import { isOutOfSpace } from "../../../brick/cluster/space/brick-space.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { firstView } from "./first-view.ts";
 import { isShardStranded, withLossChecked } from "./loss-commands.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type ClusterState, replicasWanted } from "../../../brick/cluster/cluster-state.ts";
-import { noPressure } from "../../../brick/cluster/space-pressure.ts";
+import { noPressure } from "../../../brick/cluster/space/brick-space.ts";
 import { noHealth } from "../bricks/brick-commands.ts";
 import { isShortOfSpace } from "../bricks/free-space.ts";
 import { deletion, TestCluster, uuid } from "../testing/test-cluster.ts";

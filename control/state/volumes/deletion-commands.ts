@@ -9,11 +9,11 @@ import {
   volumeByUuid,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
-import { areBricksFull } from "../../../brick/cluster/placement/full-bricks.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { guestOf } from "../../../brick/cluster/records/guests.ts";
 import { inheritedLabels, labelled } from "../../../brick/cluster/records/labels.ts";
 import { quotaPercents, reachedPercent } from "../../../brick/cluster/records/projects.ts";
+import { areBricksFull } from "../../../brick/cluster/space/verdict.ts";
 import { destroyedForSpace, isSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { oldestOfBusiest, withoutBusiest } from "../../../brick/rpc/eviction.ts";

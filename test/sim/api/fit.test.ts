@@ -4,7 +4,7 @@ import {
   MemoryRepositories,
   MemoryWorker,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
-import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
+import { freeBytesOf } from "../../../brick/cluster/space/brick-space.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { awaitsConversion } from "../../../brick/volume/restore/volume-restore.ts";

@@ -2,7 +2,7 @@ import { codedBytesMin } from "../../../brick/chunk/fragment.ts";
 import { handoffBranch, ownBranch } from "../../../brick/cluster/branch-numbers.ts";
 import { Branches } from "../../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
-import { slackOf } from "../../../brick/cluster/placement/slack.ts";
+import { isAnyBrickTight } from "../../../brick/cluster/space/brick-space.ts";
 import { widthOf } from "../../../brick/cluster/volume-codes.ts";
 import { copyBytesOf } from "../../../brick/map/table/stored-parts.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
@@ -34,7 +34,7 @@ function isTooFull(state: ClusterState): boolean {
   const open = bricks.filter(({ full }) => !full).length;
   const isTooWide = (volume: VolumeRecord) => widthOf(volume) > open;
   const isBlocked = open < bricks.length && Object.values(state.volumes).some(isTooWide);
-  return isBlocked || slackOf(state) < 0.1;
+  return isBlocked || isAnyBrickTight(state);
 }
 
 /** After which time data are cold in this run. Null if the run has no erasure codes. */

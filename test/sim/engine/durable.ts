@@ -1,6 +1,6 @@
 import { chunkKey } from "../../../brick/chunk/key.ts";
 import { isReachable, shardOf } from "../../../brick/cluster/cluster-state.ts";
-import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
+import { isOutOfSpace } from "../../../brick/cluster/space/brick-space.ts";
 import { type BrickNumber, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import { type SimCluster, volumeName } from "../sim-cluster.ts";
 import { isNamed } from "./copies.ts";

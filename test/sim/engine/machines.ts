@@ -5,9 +5,9 @@ import {
   replicasOf,
 } from "../../../brick/cluster/cluster-state.ts";
 import { numbersOf } from "../../../brick/cluster/placement/failure-domain.ts";
-import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { isLasting, takesNew } from "../../../brick/cluster/placement/placement.ts";
 import type { MachineFacts } from "../../../brick/cluster/records/machine-record.ts";
+import { isOutOfSpace } from "../../../brick/cluster/space/brick-space.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import type { DialGroup } from "./fault-dials.ts";

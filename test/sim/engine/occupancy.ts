@@ -1,7 +1,8 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { writableBytesOn } from "../../../brick/cluster/placement/fill-weights.ts";
-import { isOutOfSpace, leavingForSpace } from "../../../brick/cluster/placement/full-bricks.ts";
+import { leavingForSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
+import { isOutOfSpace } from "../../../brick/cluster/space/brick-space.ts";
 import { isComplete } from "../../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../../brick/map/table/grain.ts";
 import { Prng } from "../../../brick/platform/prng.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { replicasOf } from "../../../brick/cluster/cluster-state.ts";
-import { freeBytesOf } from "../../../brick/cluster/space-pressure.ts";
+import { freeBytesOf } from "../../../brick/cluster/space/brick-space.ts";
 import { diskProbePath } from "../../../brick/metrics/disk-probe.ts";
 import { type BrickNumber, GiB, grainBytes } from "../../../brick/sizes.ts";
 import { clusterStatus } from "../../../control/api/admin/cluster-status.ts";

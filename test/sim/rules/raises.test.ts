@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { growSlackMin, slackOf } from "../../../brick/cluster/placement/slack.ts";
+import { hostsShare, isAnyBrickTight } from "../../../brick/cluster/space/brick-space.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { readExtents } from "../engine/code-watch.ts";
@@ -89,10 +89,10 @@ test("third copies leave hosts their space although the bricks' reports lag", as
   await cluster.submit({ type: "protectVolume", name, copies: 3 });
   const freeShare = () =>
     Math.min(...nodes.map(({ store }) => store.space().freeBytes / store.space().capacityBytes));
-  await cluster.until(() => freeShare() < growSlackMin);
+  await cluster.until(() => freeShare() < hostsShare);
   await cluster.run(5000);
-  assert.ok(slackOf(cluster.state) >= growSlackMin, "the primaries see no reason to stop");
-  assert.ok(freeShare() > growSlackMin / 4, `${freeShare()}`);
+  assert.ok(!isAnyBrickTight(cluster.state), "the primaries see no reason to stop");
+  assert.ok(freeShare() > hostsShare / 4, `${freeShare()}`);
 });
 
 test("a pinned copy that does not fit leaves hosts their space", async () => {
@@ -123,9 +123,9 @@ test("a pinned brick keeps space for hosts although its reports lag", async () =
   gc.pressure = () => report;
   await cluster.submit({ type: "pinVolume", name, brick: 3 });
   const freeShare = () => store.space().freeBytes / store.space().capacityBytes;
-  await cluster.until(() => freeShare() < growSlackMin);
+  await cluster.until(() => freeShare() < hostsShare);
   await cluster.run(5000);
-  assert.ok(freeShare() > growSlackMin / 4, `${freeShare()}`);
+  assert.ok(freeShare() > hostsShare / 4, `${freeShare()}`);
 });
 
 test("the way back from a code leaves hosts their space, and can be given up", async () => {
@@ -133,7 +133,7 @@ test("the way back from a code leaves hosts their space, and can be given up", a
   cluster.disks.delete(other.name);
   await protect(cluster, { dataFragments: 2 });
   await cluster.submit({ type: "protectVolume", name, dataFragments: 1, copies: 3 });
-  await writeUntil(cluster, other, () => slackOf(cluster.state) < growSlackMin);
+  await writeUntil(cluster, other, () => isAnyBrickTight(cluster.state));
   const endMs = cluster.world.clock.nowMs + 5000;
   await writeUntil(cluster, other, () => cluster.world.clock.nowMs > endMs);
   assert.deepEqual(formsOf(cluster), ["1 of 2", "1 of 3", "2 of 3"]);
@@ -149,7 +149,7 @@ test("a form that takes more space goes around a nearly full brick", async () =>
   const { gc, store } = cluster.node(5);
   const report = { ...gc.pressure(), storedBytes: store.space().capacityBytes, short: true };
   gc.pressure = () => report;
-  await cluster.until(() => slackOf(cluster.state) < growSlackMin);
+  await cluster.until(() => isAnyBrickTight(cluster.state));
   for (const [dataFragments, form] of [
     [2, "2 of 3"],
     [1, "1 of 2"],
@@ -168,7 +168,7 @@ test("a brick that a pinned copy has filled gives data away when the pin ends", 
   await cluster.submit({ type: "pinVolume", name, brick: null });
   await cluster.until(() => cluster.sum(({ repair }) => repair.counters.rebalanceBytes) > 0);
   await cluster.poll(() => isWorkOver(cluster));
-  await cluster.until(() => slackOf(cluster.state) >= growSlackMin);
+  await cluster.until(() => !isAnyBrickTight(cluster.state));
   await cluster.disk.verify();
 });
 

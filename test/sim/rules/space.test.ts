@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isOutOfSpace } from "../../../brick/cluster/placement/full-bricks.ts";
+import { isOutOfSpace } from "../../../brick/cluster/space/brick-space.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { MapScene } from "../../testing/map/map-scene.ts";

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { strandedBricks } from "../../../brick/cluster/placement/fair-share.ts";
-import { isSpaceExhausted } from "../../../brick/cluster/placement/full-bricks.ts";
+import { verdict } from "../../../brick/cluster/space/verdict.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { isGarbageUncounted } from "../../../control/state/bricks/free-space.ts";
@@ -33,6 +34,10 @@ async function trim(host: FillingHost): Promise<number> {
     assert.equal(outcome, "good");
   }
   return pieceCount * count;
+}
+
+function isRefused(state: ClusterState): boolean {
+  return verdict(state, { copies: 2, degradedWrites: true }).is === "refuse";
 }
 
 test("a full cluster accepts new data immediately after a trim", async () => {
@@ -130,7 +135,7 @@ test("writes are not refused just after the last deleted volume is destroyed", a
   await host.overfill();
   await cluster.api("POST /v1/volumes/{name}/delete", { name: "old" });
   await cluster.until(() => Object.keys(cluster.state.deleted).length === 0);
-  assert.equal(isSpaceExhausted(cluster.state, 2), false);
+  assert.equal(isRefused(cluster.state), false);
   await host.append(host.blocksFor(0.1));
 });
 
@@ -141,8 +146,8 @@ test("writes are refused again if purging a deleted volume freed too little spac
   await cluster.until(() => Object.keys(cluster.state.deleted).length === 0);
   // Meanwhile writes wait for that space, so the volume is not healthy.
   const { condition } = await cluster.api("GET /v1/volumes/{name}", { name: volumeName });
-  assert.deepEqual([condition, isSpaceExhausted(cluster.state, 2)], ["out_of_space", false]);
-  await cluster.until(() => isSpaceExhausted(cluster.state, 2), 30_000);
+  assert.deepEqual([condition, isRefused(cluster.state)], ["out_of_space", false]);
+  await cluster.until(() => isRefused(cluster.state), 30_000);
 });
 
 test("after a rollback, a volume that is trimmed shows no used space", async () => {
@@ -253,7 +258,7 @@ test("writes are refused once nothing more can move, and go on when the pin ends
   assert.equal(strandedBricks(cluster.state)[0]?.number, 3);
   assert.match(JSON.stringify((await cluster.api("GET /v1/status")).jobs), /end a pin/);
   await pin(null);
-  await cluster.until(() => !isSpaceExhausted(cluster.state, 2));
+  await cluster.until(() => !isRefused(cluster.state));
   assert.equal(await write(), "good");
   await host.verify();
 });
