@@ -121,8 +121,8 @@ export const compactionMutants: readonly Mutant[] = [
     {
       name: "compaction: a primary with space keeps its hidden bytes to itself",
       file: "control/membership/space-reports.ts",
-      text: "pressure?.short === true &&",
-      instead: "pressure?.short === true && capacityBytes < 0 &&",
+      text: "pressure?.short === true && Math",
+      instead: "capacityBytes < 0 && Math",
       scenario: "overwrites go on if one of the bricks that each chunk needs is full",
     },
   ]),
