@@ -213,8 +213,8 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: the news of a shortage waits for the leader's next check",
       file: "control/membership/membership.ts",
-      text: "return isNews ? spaceCommands(state, brick, heard) : [];",
-      instead: "return isNews ? [] : [];",
+      text: "hasBecomeShort(brick, heard.keepalive) ? spaceCommands(state, brick, heard) : [];",
+      instead: "[];",
       scenario: "gateways learn at once that a brick is short of space",
     },
   ]),
