@@ -5,7 +5,7 @@ import type { Platform, TimerHandle } from "../brick/platform/platform.ts";
 import { smallClusterBricksMax } from "../brick/rpc/relay.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
 import { ClusterClock } from "./membership/cluster-clock.ts";
-import { Impairments, isKeptDown } from "./membership/impairments.ts";
+import { Impairments } from "./membership/impairments.ts";
 import type { Keepalive, KeepaliveAnswer } from "./membership/keepalive.ts";
 import {
   arrivalCommand,
@@ -209,9 +209,8 @@ export class Leadership {
     if (mismatch !== null) {
       return answer(refusal(mismatchCode(this.#deps.state(), from, keepalive), mismatch));
     }
-    if (isKeptDown(this.#deps.state().bricks[from]!, keepalive.diskLatency)) {
-      return answer(refusal("disk_hung", `brick ${from} counts as down while its disk hangs`));
-    }
+    const keptDown = this.#impairments.hear(this.#deps.state(), from, keepalive, this.#nowMs());
+    if (keptDown !== null) return answer(refusal(keptDown.code, keptDown.message));
     const { reportsVersion } = this.#tracker;
     if (!recordKeepalive(this.#tracker, from, keepalive, this.#nowMs())) return;
     this.#clusterTime.noteReading(from, keepalive, this.#nowMs());
@@ -303,9 +302,9 @@ export class Leadership {
   }
 
   async #judgeBricks(state: ClusterState): Promise<void> {
+    const commands = this.#impairments.judge(state, this.#nowMs());
     if (this.#isJudging) return;
     this.#isJudging = true;
-    const commands = this.#impairments.commands(state, this.#nowMs());
     await Promise.all(commands.map((command) => this.#decideIfValid(command)));
     this.#isJudging = false;
   }

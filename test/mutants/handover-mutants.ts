@@ -99,8 +99,8 @@ export const handoverMutants: readonly Mutant[] = [
     {
       name: "bypass: a hung brick stays up",
       file: "control/membership/impairments.ts",
-      text: "latency.pendingMs >= downAfterMs",
-      instead: "false",
+      text: "const downAfterMs = 7000",
+      instead: "const downAfterMs = 7e9",
       scenario: "a brick whose disk hangs is bypassed, then counts as down, and returns",
     },
     {

@@ -1,0 +1,32 @@
+import {
+  type ClusterState,
+  isReachable,
+  replicasOf,
+  type ShardRecord,
+} from "../../brick/cluster/cluster-state.ts";
+import type { BrickNumber } from "../../brick/sizes.ts";
+import { holdsReplica, isDamaged } from "../state/shards/shard-commands.ts";
+
+/**
+ * Whether the cluster would stop serving without this brick: its vote makes the quorum, or it has
+ * the last replica of a shard. The bricks in `gone` count as down.
+ */
+export function isNeeded(
+  state: ClusterState,
+  number: BrickNumber,
+  gone: ReadonlySet<BrickNumber>,
+): boolean {
+  const stays = (other: BrickNumber) =>
+    other !== number && !gone.has(other) && isReachable(state.bricks[other]);
+  const voters = Object.values(state.bricks).flatMap((it) => (it.voter ? it.number : []));
+  if (voters.includes(number) && 2 * voters.filter(stays).length <= voters.length) return true;
+  return state.shards.some((shard) => holdsReplica(shard, number) && !isServedBy(shard, stays));
+}
+
+/** Whether these bricks have a complete replica, or can merge one from the logs of each view. */
+function isServedBy(shard: ShardRecord, stays: (brick: BrickNumber) => boolean): boolean {
+  const isSound = (brick: BrickNumber) => stays(brick) && !isDamaged(shard, brick);
+  if (shard.members.some(isSound)) return true;
+  const views = [...shard.chain, shard];
+  return [views[0]!.members, ...views.map(replicasOf)].every((bricks) => bricks.some(isSound));
+}
