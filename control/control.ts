@@ -205,6 +205,11 @@ export class Control {
     this.#expulsion.follow(this.#expelled());
   }
 
+  /** Takes the notice of a forced quorum that has come by way of a paired site. */
+  expel(bricks: readonly BrickNumber[]): void {
+    this.#expulsion.obey(bricks);
+  }
+
   term(): number {
     return this.#raft.term();
   }

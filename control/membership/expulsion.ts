@@ -12,7 +12,8 @@ import type { BrickNumber } from "../../brick/sizes.ts";
  * Nothing can prevent that while the two sides are partitioned. So the survivors ignore every
  * message of an expelled brick, and keep sending it an expulsion notice. On receiving one, the
  * brick forwards it, records it in a file, and stops permanently. Its data and keys remain for
- * `endisk rescue`. The survivors record in the event log that it was running.
+ * `endisk rescue`. The survivors record in the event log that it was running. Paired sites pass the
+ * notice on too (site/site-fence.ts).
  */
 
 const folder = "control";
@@ -69,9 +70,12 @@ export class Expulsion {
 
   constructor(deps: ExpulsionDeps) {
     this.#deps = deps;
-    deps.calls.handle(expelledMessage, (bricks, _reply, from) => {
-      if (bricks.includes(deps.self) && !this.#isStopping) void this.#stop(from, bricks);
-    });
+    deps.calls.handle(expelledMessage, (bricks, _reply, from) => this.obey(bricks, [from]));
+  }
+
+  /** Stops this brick for good if it is one of the expelled ones. */
+  obey(expelled: readonly BrickNumber[], senders: readonly BrickNumber[] = []): void {
+    if (expelled.includes(this.#deps.self) && !this.#isStopping) void this.#stop(senders, expelled);
   }
 
   /** Adopts the list of expelled bricks from Raft's current configuration. */
@@ -114,11 +118,11 @@ export class Expulsion {
     }
   }
 
-  async #stop(sender: BrickNumber, expelled: readonly BrickNumber[]): Promise<void> {
+  async #stop(senders: readonly BrickNumber[], expelled: readonly BrickNumber[]): Promise<void> {
     const { platform, calls, self, peers } = this.#deps;
     this.#isStopping = true;
     // Forward the notice: other expelled bricks then stop, and the rest learn that this one ran.
-    for (const peer of new Set([sender, ...peers()])) {
+    for (const peer of new Set([...senders, ...peers()])) {
       calls.tell(peer, expelledMessage, expelledMessage.request.encode(expelled));
     }
     const sent = pauseFor(platform.clock, sendMs);

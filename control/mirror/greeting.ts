@@ -6,6 +6,7 @@ import { parseVersioned, unreadableText, withVersion } from "../../brick/format-
 import { mirrorBufferBytesMin } from "../../brick/memory/memory-budget.ts";
 import { MirrorFault, MirrorSession, sessionMessage } from "../../brick/mirror/mirror-session.ts";
 import { printable } from "../../brick/printable.ts";
+import type { PairedConnection } from "../site/sites.ts";
 import { counter, id128 } from "../state/command-row.ts";
 import {
   byteRanges,
@@ -14,6 +15,7 @@ import {
   mirrorSettings,
   sessionId,
 } from "../state/mirrors/mirror-schema.ts";
+import { expulsionNotice } from "../state/mirrors/site-commands.ts";
 import { snapshotVolumesMax } from "../state/snapshots/snapshot-schema.ts";
 import {
   address,
@@ -164,6 +166,15 @@ function recoded(labels: Labels | undefined, from: BufferEncoding, to: BufferEnc
   );
 }
 
+/** What every greeting and every answer carries besides: `Sites.introduction`. */
+export const introduction = z.object({ expelled: expulsionNotice.optional() });
+
+/** Rejects with a `MirrorFault` unless the sender of this greeting or answer is its site. */
+export async function admitSender(connection: PairedConnection, body: Buffer): Promise<void> {
+  const why = await connection.admit(decodeVersioned(introduction, body).expelled);
+  if (why !== null) throw new MirrorFault(`the other site is not admitted: ${why}`);
+}
+
 /** Encodes a greeting or its answer. Their version stands for all messages of the session. */
 export function encodeVersioned(value: Greeting | Answer): Buffer {
   return Buffer.from(JSON.stringify(withVersion("mirror greeting", value)));
@@ -196,7 +207,9 @@ export async function callSite(
     });
     const session = new MirrorSession(connection, deps.clock).open();
     opened(session);
-    const reply = await session.ask(sessionMessage.greeting, encodeVersioned(asked))();
+    const body = encodeVersioned({ ...asked, ...deps.sites.introduction() });
+    const reply = await session.ask(sessionMessage.greeting, body)();
+    await admitSender(connection, reply);
     return { session, address, answer: decodeVersioned(answer, reply) };
   };
   const first = await greet();

@@ -10,11 +10,11 @@ import {
   sessionMessage,
 } from "../../brick/mirror/mirror-session.ts";
 import { backoffMs, pauseFor } from "../../brick/platform/pause.ts";
-import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import type { MirrorGate } from "../../brick/volume/gateway/mirror-gate.ts";
+import type { PairedConnection } from "../site/sites.ts";
 import { holderOf } from "../state/mirrors/mirror-commands.ts";
 import { Follower } from "./follower.ts";
-import { askSite, encodeVersioned } from "./greeting.ts";
+import { admitSender, askSite, encodeVersioned } from "./greeting.ts";
 import { MirrorAdmin } from "./mirror-admin.ts";
 import { PrimarySession } from "./primary-session.ts";
 import { commit, type MirrorDeps, ServedMirror, type ServingDeps } from "./served-mirror.ts";
@@ -119,8 +119,8 @@ export class Mirrors extends MirrorAdmin {
     served.close();
   }
 
-  #accept(site: string, connection: SiteConnection): void {
-    const { clock } = this.#deps;
+  #accept(site: string, connection: PairedConnection): void {
+    const { clock, sites } = this.#deps;
     const session = new MirrorSession(connection, clock);
     const refuse = session.onRequest;
     const closeLater = () => clock.after(greetingMsMax, () => session.end("no session has begun"));
@@ -129,9 +129,10 @@ export class Mirrors extends MirrorAdmin {
       if (type !== sessionMessage.greeting || this.#closed) return refuse(type, body);
       timer.cancel();
       session.onRequest = refuse;
+      await admitSender(connection, body);
       const answer = await this.#follower.answer(site, session, body);
       if (answer.welcome === undefined) closeLater();
-      return encodeVersioned(answer);
+      return encodeVersioned({ ...answer, ...sites.introduction() });
     };
     session.open();
   }

@@ -179,7 +179,7 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
           `This site is the primary of ${mirrors.length === 1 ? "mirror" : "mirrors"} ${names(mirrors)}, so the secondary may have data that are lost here. To go on with those, first run \`endisk mirror failover --force\` there. Otherwise take a snapshot there: it will follow this site again, and lose the same data.`,
         ]
       : []),
-    `Make sure that ${bricksText(lost)} cannot start again. Until a survivor reaches it, such a brick may serve old data to hosts. If it is only cut off, it stops for good once it is reached.`,
+    `Make sure that ${bricksText(lost)} cannot start again. Until it hears of this from a survivor or a paired site, such a brick may serve old data to hosts. Then it stops for good.`,
   ];
   const list = risks.map((risk) => `\n  - ${risk}`).join("");
   return `it gives up ${bricksText(lost)} for good, and cannot be undone.${list}\nTo go on, say so with --accept-loss`;

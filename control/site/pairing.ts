@@ -34,7 +34,10 @@ import type { SiteToken } from "./site-token.ts";
 export interface PairingDeps {
   readonly clock: Clock;
   readonly network: SiteNetwork;
-  readonly control: Pick<Control, "state" | "isStateKnown" | "leader" | "submit" | "refresh">;
+  readonly control: Pick<
+    Control,
+    "state" | "isStateKnown" | "leader" | "submit" | "refresh" | "members" | "expel"
+  >;
   readonly secrets: ClusterSecrets;
   random(bytes: number): Buffer;
 }

@@ -9,7 +9,7 @@ import type { Clock } from "../../brick/platform/platform.ts";
 import type { SiteConnection } from "../../brick/platform/site-network.ts";
 import { json, message, type RequestRow } from "../../brick/rpc/message.ts";
 import { id128 } from "../state/command-row.ts";
-import { siteAddresses } from "../state/mirrors/site-commands.ts";
+import { expulsionNotice, siteAddresses } from "../state/mirrors/site-commands.ts";
 import { pairingSecretHex } from "./site-token.ts";
 
 /** The questions that sites ask about their pairing. An answer has the type of its question. */
@@ -47,7 +47,8 @@ export const siteOfferMessage = message({
 });
 
 /** Null: no brick has a site port open. */
-const ports = versioned(z.object({ addresses: siteAddresses.nullable() }));
+const addresses = siteAddresses.nullable();
+const ports = versioned(z.object({ addresses, expelled: expulsionNotice.optional() }));
 
 /** Exchanges the site ports of two paired sites. */
 export const siteGreetingMessage = message({
@@ -56,6 +57,13 @@ export const siteGreetingMessage = message({
   timeoutMs: answerMsMax,
   request: ports,
   reply: ports,
+});
+
+/** Ends any connection with a brick that has lost a forced quorum, and tells it to stop. */
+export const siteRefusalMessage = message({
+  type: 202,
+  level: 2,
+  request: versioned(expulsionNotice),
 });
 
 /**

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import type { ExpulsionNotice } from "../../brick/cluster/records/sites.ts";
 import type {
   Pairing,
   SiteConnection,
@@ -12,19 +13,36 @@ import { secretInForce } from "../api/secret-seal.ts";
 import type { CommandFault } from "../state/command-result.ts";
 import { type Dialed, dialAny } from "./dial-any.ts";
 import { awaitOffer, ownAddresses, type PairingDeps, pairingOf, pairWith } from "./pairing.ts";
-import { askOnce, siteGreetingMessage } from "./site-messages.ts";
+import { keepNotice, obeyNotice, ownNotice, refusingNotice } from "./site-fence.ts";
+import { askOnce, siteGreetingMessage, siteRefusalMessage } from "./site-messages.ts";
 import { type SiteToken, tokenPairing } from "./site-token.ts";
 
 /**
  * A brick's connections to the paired sites. It decides who may connect, and ends the connections
- * of a site that is removed. Bricks come and go at both sites, so the leader greets each site now
- * and then, and both learn the other's addresses.
+ * of a site that is removed, or of bricks that have lost a forced quorum. Bricks come and go at
+ * both sites, so the leader greets each site now and then, and both learn the other's addresses.
  */
 
 const stepEveryMs = 1000;
 const greetEveryMs = 30_000;
 /** A site can make a brick commit new addresses only this often. */
 const learnEveryMs = 5000;
+
+const refusedText = "it is a brick that has lost a forced quorum there";
+const refusedHereText =
+  "it refuses this cluster, because other bricks have forced a quorum; if this side is the right one, pair the sites anew";
+
+/** A connection with a paired site. Nothing that it brings counts before `admit` has passed it. */
+export interface PairedConnection extends SiteConnection {
+  /** Takes the notice in the other end's first message. Returns why it is refused, or null. */
+  admit(expelled: ExpulsionNotice | undefined): Promise<string | null>;
+}
+
+interface OpenConnection {
+  end(why: string): void;
+  /** Ends the connection, and returns true, if its other end has lost a forced quorum. */
+  endIfRefused(): boolean;
+}
 
 /** What this brick remembers about a site. */
 interface Contact {
@@ -36,8 +54,7 @@ interface Contact {
   greetedMs: number;
   /** This cluster's addresses at the last greeting. */
   told: readonly string[] | null;
-  /** For each open connection, a function that ends it. */
-  readonly ends: Set<() => void>;
+  readonly connections: Set<OpenConnection>;
 }
 
 export class Sites {
@@ -45,7 +62,7 @@ export class Sites {
   readonly #deps: PairingDeps;
   readonly #self: BrickNumber;
   readonly #contacts = new Map<string, Contact>();
-  #accept = (_siteId: string, connection: SiteConnection) => {
+  #accept = (_siteId: string, connection: PairedConnection) => {
     connection.handle({ message: () => connection.close(), closed: () => {} });
   };
   #pairings: { readonly state: ClusterState; readonly all: readonly Pairing[] } | null = null;
@@ -63,7 +80,10 @@ export class Sites {
   }
 
   /** Tries `address`, or else the site's addresses in turn. Errors are worded for operators. */
-  async connect(siteId: string, address?: string): Promise<Dialed> {
+  async connect(
+    siteId: string,
+    address?: string,
+  ): Promise<Dialed & { connection: PairedConnection }> {
     const pairing = pairingOf(this.#deps, siteId);
     if (pairing === null) throw new Error("this cluster is not paired with the site");
     const { addresses } = this.#deps.control.state().sites[siteId]!;
@@ -80,8 +100,14 @@ export class Sites {
   }
 
   /** Sets the receiver of paired sites' connections. Some close without sending it a message. */
-  onConnection(accept: (siteId: string, connection: SiteConnection) => void): void {
+  onConnection(accept: (siteId: string, connection: PairedConnection) => void): void {
     this.#accept = accept;
+  }
+
+  /** The fields that the first request on a connection must have, and its answer too. */
+  introduction(): { expelled?: ExpulsionNotice } {
+    const expelled = ownNotice(this.#deps);
+    return expelled === undefined ? {} : { expelled };
   }
 
   /** A brick's site port. Null if the brick is not up, or other sites are not told of its port. */
@@ -116,18 +142,27 @@ export class Sites {
     const { clock, control } = this.#deps;
     const dialed = await this.connect(siteId).catch((error: Error) => error.message);
     if (typeof dialed === "string") return dialed;
-    const addresses = ownAddresses(control.state());
-    const asked = askOnce(clock, dialed.connection, siteGreetingMessage, { addresses });
-    const reply = await asked.catch((error: Error) => error.message);
-    if (typeof reply === "string") return reply;
-    if (reply === null) return `${dialed.address} accepts connections, but does not answer`;
-    this.#learn(siteId, reply.addresses);
-    return null;
+    const { connection, address } = dialed;
+    const request = { addresses: ownAddresses(control.state()), ...this.introduction() };
+    // The connection must stay open until the reply is admitted, to carry a refusal.
+    const asked = askOnce(clock, { ...connection, close() {} }, siteGreetingMessage, request);
+    try {
+      const reply = await asked.catch((error: Error) => error.message);
+      if (typeof reply === "string") return reply;
+      if (reply === null) return `${address} accepts connections, but does not answer`;
+      const why = await connection.admit(reply.expelled);
+      if (why !== null) return `${address} is refused: ${why}`;
+      this.#learn(siteId, reply.addresses);
+      return null;
+    } finally {
+      connection.close();
+    }
   }
 
   onState(state: ClusterState): void {
-    for (const siteId of this.#contacts.keys()) {
+    for (const [siteId, { connections }] of this.#contacts) {
       if (!(siteId in state.sites)) this.#forget(siteId);
+      for (const connection of connections) connection.endIfRefused();
     }
     this.#worker.start();
   }
@@ -213,46 +248,78 @@ export class Sites {
     else connection.close();
   }
 
-  /** Makes the connection end with its site. An accepted one also answers a greeting. */
-  #watched(siteId: string, connection: SiteConnection, isAccepted: boolean): SiteConnection {
-    const { ends } = this.#contactOf(siteId);
-    let why = "the site has been removed";
+  /** Puts the connection under the rules of its site. An accepted one also answers a greeting. */
+  #watched(siteId: string, connection: SiteConnection, isAccepted: boolean): PairedConnection {
+    const deps = this.#deps;
+    const { connections } = this.#contactOf(siteId);
     let handlers: SiteHandlers | null = null;
-    let hasEnded = false;
+    let endReason: string | null = null;
+    let introduced: { readonly expelled: ExpulsionNotice | undefined } | null = null;
+    let hasGreeted = false;
     const close = () => {
-      ends.delete(end);
+      connections.delete(open);
       connection.close();
     };
-    const end = () => {
-      hasEnded = true;
+    const end = (why: string) => {
+      if (!connections.has(open)) return;
+      endReason = why;
       close();
       if (!this.#worker.isStopped) handlers?.closed(why);
     };
-    ends.add(end);
+    const endIfRefused = () => {
+      const notice = introduced && refusingNotice(deps, siteId, introduced.expelled);
+      if (!notice) return false;
+      connection.send(siteRefusalMessage.type, siteRefusalMessage.request.encode(notice));
+      end(refusedText);
+      return true;
+    };
+    const open = { end, endIfRefused };
+    connections.add(open);
     const filter: SiteHandlers = {
       message: (type, body) => {
-        if (!isAccepted || type !== siteGreetingMessage.type) return handlers?.message(type, body);
-        this.#answerGreeting(siteId, connection, body);
-        why = "the other site has only greeted";
-        end();
+        if (hasGreeted) return;
+        if (type === siteRefusalMessage.type) {
+          const notice = siteRefusalMessage.request.decode(body);
+          if (notice) obeyNotice(deps, notice);
+          end(refusedHereText);
+        } else if (isAccepted && type === siteGreetingMessage.type) {
+          hasGreeted = true;
+          const answered = this.#answerGreeting(siteId, paired, body);
+          void answered.then(() => end("the other site has only greeted"));
+        } else handlers?.message(type, body);
       },
       closed: (why) => {
-        ends.delete(end);
+        connections.delete(open);
         handlers?.closed(why);
       },
     };
-    const handle = (given: SiteHandlers) => {
-      if (hasEnded && handlers === null) this.#deps.clock.soon(() => given.closed(why));
-      handlers = given;
-      connection.handle(filter);
+    const paired: PairedConnection = {
+      send: (type, body) => connection.send(type, body),
+      close,
+      handle: (given) => {
+        if (endReason !== null && handlers === null)
+          deps.clock.soon(() => given.closed(endReason!));
+        handlers = given;
+        connection.handle(filter);
+      },
+      admit: async (expelled) => {
+        introduced = { expelled };
+        const isKept = await keepNotice(deps, siteId, expelled);
+        if (endIfRefused()) return refusedText;
+        return isKept ? null : "the cluster has no quorum";
+      },
     };
-    return { send: (type, body) => connection.send(type, body), handle, close };
+    return paired;
   }
 
-  #answerGreeting(siteId: string, connection: SiteConnection, body: Buffer): void {
-    this.#learn(siteId, siteGreetingMessage.request.decode(body)?.addresses ?? null);
+  async #answerGreeting(siteId: string, connection: PairedConnection, body: Buffer): Promise<void> {
+    const { request, reply, type } = siteGreetingMessage;
+    const greeting = request.decode(body);
+    // A greeting of another version is answered, so that its sender learns this one's.
+    if (greeting && (await connection.admit(greeting.expelled)) !== null) return;
+    this.#learn(siteId, greeting?.addresses ?? null);
     const addresses = ownAddresses(this.#deps.control.state());
-    connection.send(siteGreetingMessage.type, siteGreetingMessage.reply.encode({ addresses }));
+    connection.send(type, reply.encode({ addresses, ...this.introduction() }));
   }
 
   #contactOf(siteId: string): Contact {
@@ -261,15 +328,15 @@ export class Sites {
       learnedMs: never,
       greetedMs: never,
       told: null,
-      ends: new Set(),
+      connections: new Set(),
     };
     this.#contacts.set(siteId, contact);
     return contact;
   }
 
   #forget(siteId: string): void {
-    const { ends } = this.#contactOf(siteId);
+    const { connections } = this.#contactOf(siteId);
     this.#contacts.delete(siteId);
-    for (const end of ends) end();
+    for (const { end } of connections) end("the site has been removed");
   }
 }

@@ -35,6 +35,7 @@ import * as member from "../../control/api/member-key.ts";
 import * as seals from "../../control/api/secret-seal.ts";
 import { encodeAuditFile } from "../../control/audit/audit-format.ts";
 import { messageOf } from "../../control/notify/message.ts";
+import { proofOf } from "../../control/site/site-fence.ts";
 import { parseSiteToken, siteTokenText, tokenPairing } from "../../control/site/site-token.ts";
 import { claimIn, claimKeys, claimLabels } from "../../tools/csi/claims/claim-labels.ts";
 import { classIn } from "../../tools/csi/claims/parameters.ts";
@@ -138,6 +139,7 @@ export const derivations: Record<string, () => unknown> = {
     const token = { ...pairing, clusterId: uuid, addresses: [address], expiresMs: 5 };
     return andRead(siteTokenText(token), parseSiteToken);
   },
+  "proof of an expulsion": () => proofOf(secret, [1, 3]),
   "access to a backup server": () => {
     const keys = { accessKeyId: "id", secretAccessKey: "key", fingerprint: id + uuid };
     const token = accessTokenText({ ...keys, name: "far", address, sizeBytes: 5 });

@@ -14,7 +14,7 @@ import { commandSteps } from "../../brick/volume/volume.ts";
 import { checkDetails, joinDetails, joinRequest } from "../../control/api/api-server-io.ts";
 import { attachDetails, attachGrant, attachRequest } from "../../control/api/attach-protocol.ts";
 import { workAnswers, workOutcome } from "../../control/backup/work-messages.ts";
-import { answer, greeting } from "../../control/mirror/greeting.ts";
+import { answer, greeting, introduction } from "../../control/mirror/greeting.ts";
 import { installedBuild } from "../../control/node/installed-build.ts";
 import { raftSamples } from "../../control/raft/testing/raft-samples.ts";
 import { brickMessages, siteMessages } from "./message-table.ts";
@@ -213,6 +213,7 @@ export const jsonPayloads: Record<string, z.ZodType> = {
   ...{ mirrorGreeting: greeting, mirrorAnswer: answer, installedBuild, workOutcome },
   ...{ joinRequest, joinDetails, checkDetails, attachRequest, attachDetails, attachGrant },
   ...Object.fromEntries(Object.entries(workAnswers).map(([name, it]) => [`${name} answer`, it])),
+  mirrorIntroduction: introduction,
 };
 
 /** One line of messages.jsonl. */

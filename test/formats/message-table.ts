@@ -59,7 +59,11 @@ import { brickRestartMessage } from "../../control/node/installed-build.ts";
 import { secretHandoverMessage } from "../../control/node/secret-rotation.ts";
 import { volumeUsersMessage } from "../../control/node/volume-users.ts";
 import { raftMessage } from "../../control/raft/raft-messages.ts";
-import { siteGreetingMessage, siteOfferMessage } from "../../control/site/site-messages.ts";
+import {
+  siteGreetingMessage,
+  siteOfferMessage,
+  siteRefusalMessage,
+} from "../../control/site/site-messages.ts";
 
 /** The rows of all messages between bricks. messages.test.ts checks that none is missing. */
 export const brickMessages = {
@@ -123,7 +127,11 @@ export const brickMessages = {
 } satisfies Record<string, MessageRow>;
 
 /** The rows of the messages between sites. */
-export const siteMessages = { siteOffer: siteOfferMessage, siteGreeting: siteGreetingMessage };
+export const siteMessages = {
+  siteOffer: siteOfferMessage,
+  siteGreeting: siteGreetingMessage,
+  siteRefusal: siteRefusalMessage,
+};
 
 /** The number of each message between bricks, for tests that drop or count messages. */
 export const messageType = Object.fromEntries(

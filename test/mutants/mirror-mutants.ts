@@ -314,6 +314,20 @@ export const mirrorMutants: readonly Mutant[] = [
         "a site that has taken over without the writes of an expelled brick has them kept aside",
     },
     {
+      name: "forced quorum: a paired site admits the lost bricks",
+      file: "control/site/site-fence.ts",
+      text: "? undefined : known",
+      instead: "? undefined : undefined",
+      scenario: "a lost brick that misses the order to stop gets no session and no failover",
+    },
+    {
+      name: "forced quorum: a paired site can make up an expulsion",
+      file: "control/site/site-fence.ts",
+      text: "![secret, nextSecret].some(isSignedWith)",
+      instead: "false",
+      scenario: "a site cannot stop the bricks of another with a notice of its own making",
+    },
+    {
       name: "forced quorum: a failover of the lost time happens again",
       file: "control/state/bricks/force-commands.ts",
       text: "? null : mirror.task",

@@ -43,7 +43,7 @@ export const siteMutants: readonly Mutant[] = [
     {
       name: "site: a removed site keeps its connections",
       file: "control/site/sites.ts",
-      text: "    for (const end of ends) end();\n",
+      text: 'for (const { end } of connections) end("the site has been removed");',
       instead: "",
       scenario: "removing a site ends its connections, and it cannot connect again",
     },

@@ -25,6 +25,22 @@ export interface SiteRecord {
   readonly side: 1 | 2;
   /** The pairing's secret, sealed with the cluster's secret. */
   readonly sealed: string;
+  /** The bricks that the site has lost by forced quorums. Absent until it has told of one. */
+  readonly expelled?: ExpulsionNotice;
+}
+
+/** What the survivors of a forced quorum tell their paired sites (control/site/site-fence.ts). */
+export interface ExpulsionNotice {
+  /** Each forced quorum adds to these numbers. */
+  readonly bricks: readonly number[];
+  /** 64 hex digits, by which the expelled bricks know that the notice is from their own cluster. */
+  readonly proof: string;
+}
+
+/** Whether a side that has expelled the bricks `later` descends from one with `earlier`. */
+export function hasExpelledAll(later: readonly number[] = [], earlier: readonly number[] = []) {
+  const all = new Set(later);
+  return earlier.every((brick) => all.has(brick));
 }
 
 /** A token with which one site can pair. Its secret is derived from the cluster's secret. */

@@ -70,9 +70,9 @@ function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">):
 }
 
 /**
- * A primary may have taken the expelled brick for this site, and sent it writes that it will not
- * send again. That cannot happen to a site that has always been the primary. The epoch stays,
- * because a new one would drop what the secondary has received but not yet stored.
+ * Unless both sites are at feature level 2, a primary cannot fence the expelled brick, and may have
+ * sent it writes that it will not send again. That cannot happen to a site that has always been the
+ * primary. The epoch stays, because a new one would drop what the secondary has not yet stored.
  */
 function noteExpelled(state: ClusterState): Applied {
   // A copy of the state, or no event would be derived.

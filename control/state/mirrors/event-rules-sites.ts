@@ -21,6 +21,10 @@ export function siteEvents(before: ClusterState, after: ClusterState, command: C
     ];
     if (old === undefined) return event("site_paired", `at ${site.addresses[0]} was added`);
     if (!(site.id in after.sites)) return event("site_removed", "was removed");
+    if (site.expelled !== old.expelled) {
+      const text = `the quorum of site ${site.name} was forced: its lost bricks are refused, and its mirrors compare all data`;
+      return [{ severity: "warning", kind: "site_changed", subject, text }];
+    }
     const quota = site.quotaBytes ? `a quota of ${exactSizeText(site.quotaBytes)}` : "no quota";
     const changes = [
       site.name !== old.name && `is named ${site.name}`,

@@ -1,11 +1,14 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { brickOf, type ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { voidBookmark } from "../../../brick/cluster/records/mirrors.ts";
 import {
+  hasExpelledAll,
   type SiteRecord,
   siteAddressesMax,
   siteNamed,
 } from "../../../brick/cluster/records/sites.ts";
+import { raftLimits } from "../../raft/raft-limits.ts";
 import { maker } from "../accounts/account-schema.ts";
 import { isSealedBefore, refuseOldSeal, sealedSecret } from "../bricks/secret-commands.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
@@ -21,6 +24,7 @@ import { makerRefusal } from "../hosts/credential-commands.ts";
 import { limits } from "../limits/limits.ts";
 import { unknownProject } from "../projects/project-commands.ts";
 import { projectName, reachableAddress, siteName, tokenValidMsMax } from "../values.ts";
+import { withMirror } from "./mirror-rules.ts";
 
 /** The commands that pair this cluster with other sites. site/pairing.ts describes the steps. */
 
@@ -28,6 +32,10 @@ const sitesMax = limits.sites.max;
 
 export const siteAddresses = z.array(reachableAddress).min(1).max(siteAddressesMax).readonly();
 export const siteProjects = z.array(projectName).max(256).readonly();
+export const expulsionNotice = z.object({
+  bricks: z.array(brickNumber).min(1).max(raftLimits.membersMax).readonly(),
+  proof: z.string().regex(/^[0-9a-f]{64}$/, "64 lower-case hex digits"),
+});
 
 export const siteCommands = {
   addSiteToken: addingCommand(addSiteToken, {
@@ -53,6 +61,8 @@ export const siteCommands = {
     mayTakeOver: z.boolean().optional(),
     projects: siteProjects.optional(),
   }),
+  /** Records that a site's quorum was forced, and makes its mirrors compare all data. */
+  fenceSiteBricks: plainCommand(fenceSiteBricks, { id: id128, expelled: expulsionNotice }),
   removeSite: plainCommand(removeSite, { id: id128 }),
   /** Records where other sites reach a brick. Null means that its site port is closed. */
   setSiteAddress: plainCommand(setSiteAddress, {
@@ -135,6 +145,41 @@ function changeSite(state: ClusterState, command: CommandOf<"changeSite">): Appl
     return refuse(state, "no_change", `site ${name} has these settings already`);
   }
   return nameRefusal(state, site.id, name) ?? done(withSite(state, changed));
+}
+
+/**
+ * The expelled bricks may have taken or sent writes until now, so no bookmark holds, and no command
+ * of their sessions may count. The epoch stays, because a new one would drop what a secondary has
+ * received but not yet stored.
+ */
+function fenceSiteBricks(
+  state: ClusterState,
+  { id, expelled }: CommandOf<"fenceSiteBricks">,
+): Applied {
+  const site = state.sites[id];
+  if (site === undefined) return refuse(state, "unknown", "the site has been removed");
+  const known = site.expelled?.bricks;
+  if (hasExpelledAll(known, expelled.bricks)) {
+    return refuse(state, "no_change", `these bricks of site ${site.name} are fenced already`);
+  }
+  if (!hasExpelledAll(expelled.bricks, known)) {
+    return refuse(state, "stale", `other bricks of site ${site.name} have forced a quorum`);
+  }
+  let after = withSite(state, { ...site, expelled });
+  for (const mirror of Object.values(state.mirrors)) {
+    if (mirror.site !== id) continue;
+    after = withMirror(after, {
+      ...mirror,
+      members: mirror.members.map((member) => ({ ...member, bookmark: voidBookmark })),
+      revision: mirror.revision + 1,
+      session: [mirror.session[0], mirror.session[1] + 1],
+      isProtected: false,
+      ...(mirror.beforeHandover && {
+        beforeHandover: { ...mirror.beforeHandover, isProtected: false },
+      }),
+    });
+  }
+  return done(after);
 }
 
 function removeSite(state: ClusterState, { id }: CommandOf<"removeSite">): Applied {

@@ -122,6 +122,9 @@ const examples: Examples = {
   changeSite: [
     { type: "changeSite", id: uuid(81), name: "bern", quotaBytes: 2 ** 30, mayTakeOver: false },
   ],
+  fenceSiteBricks: [
+    { type: "fenceSiteBricks", id: uuid(81), expelled: { bricks: [3], proof: "a".repeat(64) } },
+  ],
   removeSite: [{ type: "removeSite", id: uuid(81) }],
   addReceiver: [
     {

@@ -2,15 +2,18 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { presentLosses } from "../../../brick/cluster/losses.ts";
 import type { MirrorMode } from "../../../brick/cluster/records/mirrors.ts";
+import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { mirrorViews } from "../../../control/health/mirrors/mirror-status.ts";
 import { spaceHolders } from "../../../control/health/space-holders.ts";
 import { healthyInput } from "../../../control/health/testing/healthy-input.ts";
+import { proofOf } from "../../../control/site/site-fence.ts";
+import { siteRefusalMessage } from "../../../control/site/site-messages.ts";
 import { apply } from "../../../control/state/cluster-machine.ts";
 import { checkState } from "../../../control/state/testing/check-state.ts";
 import { rot } from "../testing/bit-flips.ts";
 import { grainOf, keptAt } from "./testing/losses.ts";
-import { MirrorScene, name } from "./testing/mirror-scene.ts";
+import { MirrorScene, name, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
 
 /** After a forced quorum, a site may lack changes that the bookmarks have passed. */
@@ -61,24 +64,46 @@ async function missFailovers(...targets: ("bern" | "oslo")[]) {
   return scene;
 }
 
-/** Oslo's quorum is forced. Later its lost brick 1 runs while brick 2 is off, and takes writes. */
-async function writeToExpelledBrick(mode: MirrorMode) {
-  const scene = await MirrorScene.begin(mode, {}, { bricks: 2, volumeBytes: 256 * MiB });
-  const { bern, oslo } = scene;
-  const { cluster } = oslo;
+const atLevel1 = { levelsOf: () => ({ ...ownLevels, newest: 1 }) };
+
+/** The site's quorum is forced without brick 1. Unless `isHeard`, the other site learns nothing. */
+async function loseBrick(scene: MirrorScene, site: SimSite, isHeard = true) {
+  const { cluster } = site;
   cluster.world.isBug = ({ reason, cause }) =>
     cause !== "power" && !String(reason).includes("was given up by");
   await passBookmark(scene);
   cluster.crash(1);
   await scene.sites.run(15_000);
-  await forceQuorum(oslo);
-  await passBookmark(scene);
-  cluster.crash(2);
-  cluster.start(1);
+  scene.dials.isCut = !isHeard;
+  await forceQuorum(site);
+  if (isHeard) await passBookmark(scene);
+}
+
+/** The lost brick runs again, while the survivor is off. */
+function swapSides(scene: MirrorScene, site: SimSite) {
+  site.cluster.crash(2);
+  scene.dials.isCut = false;
+  forgetLostTime(site);
+  site.cluster.start(1);
+}
+
+async function writeTwoGrains(scene: MirrorScene) {
+  const { bern } = scene;
   await bern.write("data", 0, grainOf("overwritten"));
   await bern.write("data", grains[2]! * grainBytes, grainOf("added"));
-  const writtenMs = bern.cluster.node(1).platform.clock.wallMs();
+  const writtenMs = bern.node.platform.clock.wallMs();
   await scene.until(() => scene.record(bern)!.syncedMs > writtenMs);
+}
+
+const twoBricks = { bricks: 2, volumeBytes: 256 * MiB };
+
+/** Oslo's lost brick takes writes after the forced quorum, because bern is too old to fence it. */
+async function writeToExpelledBrick(mode: MirrorMode) {
+  const oslo = { levelsOf: () => ownLevels };
+  const scene = await MirrorScene.begin(mode, {}, { ...twoBricks, ...atLevel1, oslo });
+  await loseBrick(scene, scene.oslo);
+  swapSides(scene, scene.oslo);
+  await writeTwoGrains(scene);
   return scene;
 }
 
@@ -180,6 +205,85 @@ test("after a forced quorum, the secondary marks what the primary cannot read", 
     await scene.until(() => presentLosses(oslo.state, oslo.state.volumes.data!).length > 0);
     assert.ok(grainOf(kept).equals(await oslo.readSnapshot(keptAt(oslo)[0]!.id, "data", [0])));
   }
+});
+
+test("a site that has heard from the survivors refuses the lost bricks, and stops them", async () => {
+  for (const where of sites) {
+    const scene = await MirrorScene.begin("async", {}, twoBricks);
+    const [site, other] = [scene[where], scene.sites.otherThan(scene[where])];
+    await loseBrick(scene, site);
+    await writeTwoGrains(scene);
+    other.crash();
+    await other.restart();
+    const { session, syncedMs } = scene.record(other)!;
+    swapSides(scene, site);
+    await scene.sites.run(20_000);
+    assert.ok(!site.cluster.nodes.has(1), "the lost brick still runs");
+    assert.deepEqual(scene.record(other)!.session, session);
+    assert.ok(scene.record(other)!.syncedMs < syncedMs + 10_000);
+    forgetLostTime(site);
+    site.cluster.start(2);
+    await scene.sites.run(15_000);
+    await assertBothHave(scene, newer);
+  }
+});
+
+test("a lost brick that misses the order to stop gets no session and no failover", async () => {
+  const scene = await MirrorScene.begin("async", {}, twoBricks);
+  const { bern, oslo } = scene;
+  await loseBrick(scene, oslo);
+  await writeTwoGrains(scene);
+  scene.sites.link.tamper = (_from, sent) => (sent.type === siteRefusalMessage.type ? [] : [sent]);
+  swapSides(scene, oslo);
+  await scene.sites.run(20_000);
+  await oslo.refusal("POST /v1/mirrors/{name}/failover", { name });
+  assert.equal(scene.record(bern)!.role, "primary");
+  assert.equal((await bern.call("GET /v1/mirrors/{name}", { name })).state, "failing");
+});
+
+test("what lost bricks took or sent before the survivors were heard is compared again", async () => {
+  for (const where of sites) {
+    const scene = await MirrorScene.begin("remote-sync", {}, twoBricks);
+    const site = scene[where];
+    await loseBrick(scene, site, false);
+    swapSides(scene, site);
+    await passBookmark(scene);
+    await writeTwoGrains(scene);
+    // The two sides do not reach each other, and the lost one has a session.
+    site.cluster.isolate(1);
+    site.cluster.start(2);
+    await scene.until(() => !site.cluster.nodes.has(1));
+    forgetLostTime(site);
+    await scene.sites.run(15_000);
+    await assertBothHave(scene, where === "bern" ? Buffer.concat([zeros, zeros, zeros]) : newer);
+  }
+});
+
+test("hearing of a forced quorum voids the bookmarks, and all commands of open sessions", async () => {
+  const scene = await MirrorScene.begin("remote-sync", {}, small);
+  const expelled = { bricks: [7], proof: "0".repeat(64) };
+  for (const site of [scene.bern, scene.oslo]) {
+    const { id, epoch, revision, session, syncedMs, site: siteId } = scene.record(site)!;
+    const { state } = apply(site.state, { type: "fenceSiteBricks", id: siteId, expelled });
+    const { members, isProtected } = state.mirrors[id]!;
+    assert.ok(!isProtected && members.every(({ bookmark }) => bookmark?.branch === 0));
+    assert.ok(!apply(state, { type: "endResync", id, epoch, session, syncedMs }).result.ok);
+    assert.ok(!apply(state, { type: "unprotectMirror", id, epoch, revision }).result.ok);
+    const rival = { ...expelled, bricks: [8] };
+    assert.ok(!apply(state, { type: "fenceSiteBricks", id: siteId, expelled: rival }).result.ok);
+  }
+});
+
+test("a site cannot stop the bricks of another with a notice of its own making", async () => {
+  const scene = await MirrorScene.begin("async", {}, small);
+  const { bern, oslo } = scene;
+  const { connection } = await scene.sites.complete(
+    oslo.node.sites.connect(scene.record(oslo)!.site),
+  );
+  const notice = { bricks: [1], proof: proofOf(Buffer.alloc(32, 9), [1]).toString("hex") };
+  connection.send(siteRefusalMessage.type, siteRefusalMessage.request.encode(notice));
+  await scene.sites.run(2000);
+  assert.ok(bern.cluster.nodes.has(1));
 });
 
 test("a secondary gets the writes that the primary has sent to an expelled brick", async () => {
