@@ -13,6 +13,7 @@ import { addressesFile, readPeers, writePeers } from "./membership/peer-files.ts
 import { type PeerAddress, peersOf } from "./membership/peers.ts";
 import { Proposals } from "./membership/proposals.ts";
 import { Recoveries, serveRecovery } from "./membership/recovery.ts";
+import { replicasLedBy, StoredState } from "./membership/stored-state.ts";
 import { Submitter } from "./membership/submitter.ts";
 import { forcedConfiguration } from "./raft/configuration.ts";
 import { raftMessage } from "./raft/raft-messages.ts";
@@ -65,6 +66,7 @@ export class Control {
   readonly #expulsion: Expulsion;
   readonly #levels: FeatureLevels;
   #machine = emptyMachine;
+  readonly #stored = new StoredState();
   readonly recentStates: RecentStates;
   /** The cached result of `loggedState`, which every HTTP request calls. */
   #logged: { key: string; state: ClusterState } | null = null;
@@ -301,9 +303,9 @@ export class Control {
     this.#peers.delete(this.#options.superblock.brick);
     platform.network.setPeers(addressesOf(this.#peers));
     this.#raft = await openRaft(bootstrap !== undefined, {
-      apply: (payloads) => this.#apply(payloads),
+      apply: (payloads, index) => this.#apply(payloads, index),
       snapshot: () => encodeSnapshot(this.#machine),
-      restore: (snapshot) => this.#restore(snapshot),
+      restore: (snapshot, index) => this.#restore(snapshot, index),
       onRoleChange: (leads, term) => this.#changeRole(leads, term),
     });
     this.#expulsion.follow(this.#expelled());
@@ -315,7 +317,12 @@ export class Control {
       if (this.#leadership === null) {
         const leader = this.#raft.leader();
         answer({ type: "elsewhere", leader, at: this.#peers.get(leader) ?? null });
-      } else void this.#leadership.keepalive(from, keepalive, answer);
+        return;
+      }
+      void this.#leadership.keepalive(from, keepalive, (reply) => {
+        const storedIndex = () => this.#raft.storedIndex(replicasLedBy(this.state(), from));
+        answer(reply.type === "lease" ? { ...reply, storedIndex: storedIndex() } : reply);
+      });
     });
     this.#submitter.serve();
     serveRecovery(calls, map);
@@ -364,7 +371,7 @@ export class Control {
     };
   }
 
-  #apply(payloads: readonly Buffer[]): void {
+  #apply(payloads: readonly Buffer[], index = 0): void {
     const before = this.#machine.cluster;
     for (const payload of payloads) {
       const applied = (this.#options.applyEntry ?? applyEntry)(this.#machine, payload);
@@ -376,14 +383,14 @@ export class Control {
         this.#options.platform.log(`a committed command was skipped: ${skipped}`, "error");
       if (id !== null) this.#proposals.applied(id, result);
     }
-    if (this.#machine.cluster !== before) this.#stateChanged();
+    if (this.#machine.cluster !== before) this.#stateChanged(index);
   }
 
-  #restore(snapshot: Buffer): void {
+  #restore(snapshot: Buffer, index = 0): void {
     const decoded = decodeSnapshot(snapshot);
     if (!decoded.ok) this.#options.platform.crash(new Error(decoded.message));
     this.#useMachine(decoded.machine);
-    this.#stateChanged();
+    this.#stateChanged(index);
   }
 
   #useMachine(machine: ReplicatedMachine): void {
@@ -394,9 +401,11 @@ export class Control {
     this.recentStates.add(machine);
   }
 
-  #stateChanged(): void {
+  #stateChanged(index: number): void {
     const state = this.#machine.cluster;
     this.#setPeers(state);
+    this.#stored.noteState(state, index);
+    this.#options.map.keepReadersOf(this.#stored.older);
     this.#options.onState(state);
     if (reachVersion(this.#lease, state.version)) this.#leaseGrew();
     this.#changes.changed();
@@ -510,6 +519,8 @@ export class Control {
     this.#refusal = "";
     // This brick is a member again. If it is declared lost again, it must discard replicas anew.
     this.#discarded = false;
+    this.#stored.noteLease(answer.stateVersion, answer.storedIndex);
+    this.#options.map.keepReadersOf(this.#stored.older);
     const isLonger = takeGrant(this.#lease, answer, this.state().version);
     if (isLonger) this.#leaseGrew();
     for (const { shard, view } of answer.release) this.#options.map.release(shard, view);

@@ -274,6 +274,21 @@ export class Branches {
   }
 }
 
+const readerTables = [
+  "volumes",
+  "deleted",
+  "destroyed",
+  "snapshots",
+  "pendingSnapshots",
+  "journals",
+  "flattenings",
+] as const;
+
+/** True only if the same records of the map are read in both states. */
+export function haveSameReaders(a: ClusterState, b: ClusterState): boolean {
+  return readerTables.every((table) => a[table] === b[table]);
+}
+
 /**
  * Nothing reads a flattening's new branch yet. All of it is kept for whatever reads the nearest of
  * the merged origins, in the copies, form and pinned copies that those readers want.

@@ -63,6 +63,8 @@ export class MapService {
   readonly #dispatch: MessageDispatch;
   #state: ClusterState | null = null;
   readonly #branches = new Branches();
+  readonly #olderBranches = new Branches();
+  #older: ReturnType<ReplicaEffects["olderReaders"]> = null;
   #leaseUntilMs = Number.NEGATIVE_INFINITY;
   /** The time of the next scheduled wake-up, by shard. */
   readonly #wakes = new NumberMap<number>();
@@ -140,6 +142,10 @@ export class MapService {
 
   setLease(untilMs: number): void {
     this.#leaseUntilMs = untilMs;
+  }
+
+  keepReadersOf(state: ClusterState | null): void {
+    this.#older = state && { state, branches: this.#olderBranches };
   }
 
   onState(state: ClusterState): void {
@@ -295,7 +301,10 @@ export class MapService {
       gcEpoch: () => this.#state?.gcEpoch ?? 0,
       isDead: (branch) => this.#isDead(branch),
       isReadBetween: (branch, after, upTo) =>
-        this.#state === null || this.#branches.isReadBetween(this.#state, branch, after, upTo),
+        this.#state === null ||
+        this.#branches.isReadBetween(this.#state, branch, after, upTo) ||
+        this.#older?.branches.isReadBetween(this.#older.state, branch, after, upTo) === true,
+      olderReaders: () => this.#older,
       originsOf: (branch) => this.#state && this.#branches.originsOf(this.#state, branch),
       pastOriginsOf: (branch) => this.#state && this.#branches.pastOriginsOf(this.#state, branch),
       flattenings: () => this.#state?.flattenings,

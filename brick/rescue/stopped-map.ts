@@ -250,6 +250,7 @@ const stoppedEffects: ReplicaEffects = {
   clusterTimeMs: refuse,
   gcEpoch: refuse,
   isDead: refuse,
+  olderReaders: refuse,
   isReadBetween: refuse,
   originsOf: () => null,
   pastOriginsOf: refuse,

@@ -82,6 +82,8 @@ const answer = z.discriminatedUnion("type", [
     boot: counter,
     leaseMs: z.number().min(0).max(60_000),
     stateVersion: counter,
+    /** All replicas of the shards that the brick leads have Raft's log up to here. */
+    storedIndex: counter.optional(),
     /** Shards whose primary this brick must stop being, each with the view that this applies to. */
     release: z.array(z.object({ shard: counter, view: counter })).max(shardsMax),
   }),

@@ -1,4 +1,4 @@
-import type { ShardView } from "../../brick/cluster/cluster-state.ts";
+import type { ClusterState, ShardView } from "../../brick/cluster/cluster-state.ts";
 import type { MergePlan, ReplicaReport } from "../../brick/map/replica/merge-plan.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { ShardStatus } from "./keepalive.ts";
@@ -15,6 +15,8 @@ export interface MapControl {
    * then reports `released` until a newer view arrives. Idempotent.
    */
   release(shard: number, view: number): void;
+  /** Keeps the records that this older state reads, too (stored-state.ts). Null ends that. */
+  keepReadersOf(older: ClusterState | null): void;
   /** Durably drops all replicas, because the brick was declared lost and they are stale. */
   discardReplicas(): Promise<void>;
   /** Durably promises to reject views before `view`, then reports the log. Null if it cannot. */

@@ -505,9 +505,13 @@ export function openRaft({
       termFloor,
       messageType: raftMessage.type,
       ...(bootstrap && { bootstrap: { voters: [self] } }),
-      apply: (entries) => callbacks.apply(entries.map((entry) => entry.payload)),
+      apply: (entries) =>
+        callbacks.apply(
+          entries.map((entry) => entry.payload),
+          entries.at(-1)!.index,
+        ),
       snapshot: () => callbacks.snapshot(),
-      restore: (snapshot) => callbacks.restore(snapshot),
+      restore: (snapshot, index) => callbacks.restore(snapshot, index),
       onRoleChange: (leads, term) => callbacks.onRoleChange(leads, term),
       ...(timing !== undefined && { timing }),
     });
@@ -524,6 +528,11 @@ export function openRaft({
       logEnd: () => {
         const { lastTerm, lastIndex, holes } = node.status();
         return { lastTerm, lastIndex, isWhole: holes === 0 };
+      },
+      storedIndex: (bricks) => {
+        const { commitIndex, peers } = node.status();
+        const named = peers.filter(({ brick }) => bricks.has(brick));
+        return Math.min(commitIndex, ...named.map(({ matchIndex }) => matchIndex));
       },
       unapplied: () => node.unapplied(),
       force: (configuration) => node.force(configuration),

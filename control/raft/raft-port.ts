@@ -18,6 +18,8 @@ export interface RaftPort {
   change(change: MembershipChange): Promise<boolean>;
   transferLeadership(to: BrickNumber): void;
   logEnd(): LogEnd;
+  /** On the leader: the last committed index that all these bricks have in their logs. */
+  storedIndex(bricks: ReadonlySet<BrickNumber>): number;
   /** The commands in the log that are not applied yet, committed or not. */
   unapplied(): readonly Buffer[];
   /** Makes this brick the only voter (force.ts). Its log must have no damaged entries. */
@@ -33,9 +35,10 @@ export interface LogEnd {
 }
 
 export interface RaftCallbacks {
-  apply(payloads: readonly Buffer[]): void;
+  /** `index` is that of the last entry, here and in `restore`, if the log numbers them. */
+  apply(payloads: readonly Buffer[], index?: number): void;
   snapshot(): Buffer;
-  restore(snapshot: Buffer): void;
+  restore(snapshot: Buffer, index?: number): void;
   /** Called when the brick gains or loses leadership. Leading in a new term counts as a change. */
   onRoleChange(leads: boolean, term: number): void;
 }

@@ -151,6 +151,7 @@ class OracleNode implements RaftPort {
 
   /** This fake Raft has no per-brick log, so it does not support forcing a quorum. */
   logEnd = () => ({ lastTerm: 0, lastIndex: 0, isWhole: false });
+  storedIndex = () => 0;
   unapplied = () => [];
   force(): void {
     throw new Error("the oracle's quorum cannot be forced");
@@ -205,6 +206,8 @@ class EmptyMap implements MapControl {
   }
 
   async discardReplicas(): Promise<void> {}
+
+  keepReadersOf(): void {}
 
   async report(_shard: number, view: number): Promise<ReplicaReport> {
     const ops = { baseOp: 0, commitOp: 0, lastOp: 0, pendingFrom: 1 };

@@ -5,7 +5,7 @@ import { type Flattening, mergedGeneration, mergedPoint } from "../../cluster/fl
 import type { PreservedRecord } from "../messages/entry-tail.ts";
 import type { TableEntry } from "../table/cached-records.ts";
 import { type Extent, encodeGrain, layOver, withoutSectorsOf } from "../table/grain.ts";
-import { readPartOf } from "./needed-records.ts";
+import { mayBeReadAgain, readPartOf } from "./needed-records.ts";
 import { findPendingChange, isOwnChange } from "./pending-changes.ts";
 import { isWhole, readPoint } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
@@ -13,7 +13,8 @@ import type { Replica } from "./replica-state.ts";
 /**
  * The records that a flattening's new branch still lacks for these grains. The caller must propose
  * them with no await in between. Null if one of their sources is being corrected or rewritten: a
- * copy would bring back the old place, which repair believes to be gone.
+ * copy would bring back the old place, which repair believes to be gone. Null also while it is open
+ * whether a source still has a reader.
  */
 export function mergedRecords(
   replica: Replica,
@@ -34,6 +35,7 @@ export function mergedRecords(
       if (findPendingChange(replica, source, isOwnChange) !== undefined) return null;
       // What nobody reads is no longer marked, so its chunks may be gone already.
       const read = readPartOf(replica, branches, state, source);
+      if (mayBeReadAgain(replica, source, read)) return null;
       if (read !== null) extents = layOver(read.extents, extents);
     }
     sources.push(...extents);

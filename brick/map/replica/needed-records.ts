@@ -66,6 +66,18 @@ export function readPartOf(
   return extents.length === 0 ? null : { ...value, extents };
 }
 
+/**
+ * Whether a forced quorum could bring back a reader of more of the record than `read`, which is
+ * what the newest state reads of it. The rest must then stay for now.
+ */
+export function mayBeReadAgain(replica: Replica, entry: TableEntry, read: Grain | null): boolean {
+  const older = replica.effects.olderReaders();
+  if (older === null || read === entry.value) return false;
+  const part = readPartOf(replica, older.branches, older.state, entry);
+  if (part === null) return false;
+  return read === null || withoutSectorsOf(part.extents, read.extents).length > 0;
+}
+
 /** The extents that hide this origin record from a clone: its own and those of nearer origins. */
 function coverOf(
   replica: Replica,

@@ -1,4 +1,5 @@
-import type { Point, ShardRecord } from "../../cluster/cluster-state.ts";
+import type { Branches } from "../../cluster/branches.ts";
+import type { ClusterState, Point, ShardRecord } from "../../cluster/cluster-state.ts";
 import type { Flattening } from "../../cluster/flattening.ts";
 import type { SpaceInView } from "../../cluster/placement/full-bricks.ts";
 import type { GrainRange } from "../../cluster/records/restore.ts";
@@ -51,8 +52,14 @@ export interface ReplicaEffects {
   gcEpoch(): number;
   /** Whether no volume writes to this branch (line of history) any more. This is permanent. */
   isDead(branch: number): boolean;
-  /** The next four apply the `Branches` methods of the same name to the newest cluster state. */
+  /**
+   * An older cluster state, while some replica may lack the newest one. A forced quorum could go
+   * back to it, so its readers keep their records (control/membership/stored-state.ts).
+   */
+  olderReaders(): { readonly branches: Branches; readonly state: ClusterState } | null;
+  /** `Branches.isReadBetween` in the newest cluster state, or in that older one. */
   isReadBetween(branch: number, after: number, upTo: number): boolean;
+  /** The next three apply the `Branches` methods of the same name to the newest cluster state. */
   originsOf(branch: number): readonly Point[] | null;
   pastOriginsOf(branch: number): readonly Point[] | null;
   unrestoredIn(branch: number): GrainRange;

@@ -7,7 +7,7 @@ import {
 } from "../../cluster/cluster-state.ts";
 import { type Redundancy, redundancyOf } from "../../cluster/placement/redundancy.ts";
 import type { DroppedKey } from "../../map/messages/entry-tail.ts";
-import { reaches, readersOfRecord } from "../../map/replica/needed-records.ts";
+import { mayBeReadAgain, reaches, readersOfRecord } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { proposeDrop, proposeUnmap } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -35,6 +35,11 @@ export class UnreadRecords {
 
   redundancyOf(entry: TableEntry): Redundancy | null {
     return redundancyOf(this.#branches, this.#state(), entry);
+  }
+
+  /** Whether all that was deleted before the present epoch began can be dropped. */
+  isSettled({ effects }: Replica): boolean {
+    return (effects.olderReaders()?.state ?? this.#state()).gcEpoch === this.#state().gcEpoch;
   }
 
   /** Whether a volume or snapshot still reads the record. Asynchronous only if it checks clones. */
@@ -68,10 +73,14 @@ export class UnreadRecords {
   drop(replica: Replica, unread: readonly TableEntry[]): { runs: number; records: number } {
     const runs = new Map<string, { branch: number; grain: number; grainCount: number }>();
     const keys = new Map<number, DroppedKey[]>();
-    for (const { branch, grain, generation, value } of unread) {
+    const older = replica.effects.olderReaders();
+    for (const entry of unread) {
+      const { branch, grain, generation, value } = entry;
+      if (mayBeReadAgain(replica, entry, null)) continue;
       // Keep the tombstone while a brick of the shard is down and expected back.
       if (value.extents.length === 0 && isReturnAwaited(replica.view!)) continue;
-      if (isPastBranch(branch) || this.copiesOf(branch) !== null) {
+      const wasUsed = older !== null && older.branches.copiesOf(older.state, branch) !== null;
+      if (isPastBranch(branch) || this.copiesOf(branch) !== null || wasUsed) {
         const dropped = keys.get(branch);
         if (dropped === undefined) keys.set(branch, [{ grain, generation }]);
         else dropped.push({ grain, generation });

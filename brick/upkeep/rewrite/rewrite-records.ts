@@ -2,7 +2,7 @@ import type { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import type { RewrittenRecord } from "../../map/messages/entry-tail.ts";
 import { recordsOfGrain } from "../../map/replica/grain-records.ts";
-import { readPartOf } from "../../map/replica/needed-records.ts";
+import { mayBeReadAgain, readPartOf } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { type Extent, encodeGrain, hasChunk } from "../../map/table/grain.ts";
@@ -35,8 +35,9 @@ export function readRecords(
   records: readonly TableEntry[] = recordsOfGrain(replica, branch, grain),
 ): ReadRecord[] {
   return records.flatMap((entry) => {
-    const value = readPartOf(replica, branches, state(), entry);
-    if (value === null) return [];
+    const read = readPartOf(replica, branches, state(), entry);
+    if (read === null) return [];
+    const value = mayBeReadAgain(replica, entry, read) ? entry.value : read;
     const isCovered = (extent: Extent) =>
       hasChunk(extent) && !value.extents.some(({ key }) => key.equals(extent.key));
     const covered = value === entry.value ? [] : entry.value.extents.filter(isCovered);
