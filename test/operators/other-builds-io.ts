@@ -17,20 +17,28 @@ export async function checkOut(commit: string, clone: string): Promise<void> {
   await sh(script, root, clone, commit);
 }
 
-async function packageOf(clone: string): Promise<string> {
+async function installLibraries(clone: string): Promise<void> {
   const script = `cd "$2"
     if cmp -s "$1/package-lock.json" package-lock.json; then ln -s "$1/node_modules" .
-    else npm ci --silent --omit=dev; fi
-    npm run --silent package -- --deb-only`;
-  return (await sh(script, root, clone)).split("\n")[0]!;
+    else npm ci --silent --omit=dev; fi`;
+  await sh(script, root, clone);
 }
 
-/** Builds the commit of previous-release.txt below `folder`. It needs the repository's history. */
-export async function previousPackage(folder: string): Promise<string> {
+async function packageOf(clone: string): Promise<string> {
+  return (await sh('cd "$1"; npm run --silent package -- --deb-only', clone)).split("\n")[0]!;
+}
+
+/** Checks out the commit of previous-release.txt below `folder`. It needs the git history. */
+export async function previousRelease(folder: string): Promise<string> {
   const named = readFileSync(join(import.meta.dirname, "previous-release.txt"), "utf8");
   const clone = join(folder, "previous");
   await checkOut(/^[0-9a-f]{40}$/m.exec(named)![0], clone);
-  return packageOf(clone);
+  await installLibraries(clone);
+  return clone;
+}
+
+export async function previousPackage(folder: string): Promise<string> {
+  return packageOf(await previousRelease(folder));
 }
 
 /** Builds the commit HEAD with `nextLevelEdits`, below `folder`. */
@@ -45,5 +53,6 @@ export async function nextLevelPackage(folder: string): Promise<string> {
     }
     writeFileSync(join(clone, file), source);
   }
+  await installLibraries(clone);
   return packageOf(clone);
 }

@@ -29,6 +29,8 @@ export interface LoadOptions {
   lun?: number;
   /** Fail over after a portal has been silent this long. By default the load keeps waiting. */
   silentMsMax?: number;
+  /** Repeats a command after BUSY or TASK SET FULL, as hosts do. It counts as one long command. */
+  repeatsBusy?: boolean;
   /** The initial content of the tested range. With "zeros", unwritten sectors are checked too. */
   start?: "zeros" | "anything";
   log?: (line: string) => void;
@@ -61,6 +63,8 @@ const verifyAttemptsMax = 300;
 
 const goodStatus = 0;
 const checkCondition = 2;
+/** BUSY and TASK SET FULL (SAM-5 §5.3.1). */
+const busyStatuses = [0x08, 0x28];
 
 export class VerifiedLoad {
   readonly #options: LoadOptions;
@@ -294,10 +298,17 @@ export class VerifiedLoad {
     const startedMs = performance.now();
     this.#sentMs.set(first, startedMs);
     try {
-      const result = await session.command(
-        transferCdb(operation, offset, bytes),
-        data === undefined ? { readBytes: bytes } : { write: data },
-      );
+      const send = () =>
+        session.command(
+          transferCdb(operation, offset, bytes),
+          data === undefined ? { readBytes: bytes } : { write: data },
+        );
+      let result = await send();
+      while (this.#options.repeatsBusy && busyStatuses.includes(result.status)) {
+        if (performance.now() - startedMs > hangMsMax) break;
+        await sleep(reconnectPauseMs);
+        result = await send();
+      }
       if (result.status === goodStatus) this.#succeeded(startedMs);
       else this.#refused(result);
       return result;
@@ -322,6 +333,24 @@ export class VerifiedLoad {
     const name =
       result.status === checkCondition ? `sense ${result.sense}` : `status ${result.status}`;
     this.report.refusals[name] = (this.report.refusals[name] ?? 0) + 1;
+  }
+
+  /** Writes the whole tested range once, in order. The load must be stopped. */
+  async fill(): Promise<void> {
+    const step = verifyBytes / taggedSectorBytes;
+    const session = await this.#connected();
+    if (session === null) throw new Error(`no login at ${this.#portals}`);
+    // TEST UNIT READY takes the new session's unit attention.
+    await session.command(Buffer.alloc(6), {});
+    let next = 0;
+    const writeOn = async () => {
+      while (next < this.#history.sectors) {
+        const first = next;
+        next += step;
+        await this.#write(session, first, Math.min(step, this.#history.sectors - first));
+      }
+    };
+    await Promise.all(Array.from({ length: this.#options.depth }, writeOn));
   }
 
   /** Reads and checks the whole tested range through one portal. Returns all violations. */
