@@ -132,7 +132,8 @@ async function assignRoles(stage: Stage, role: Role) {
       leader: holders.find((it) => !it.leader),
       gateway: holders[0],
     }[role];
-    if (gateway === undefined || !(await stage.moveVolume(gateway.number))) return false;
+    if (gateway === undefined || !(await stage.cluster.moveGateway("disk0", gateway.number)))
+      return false;
     found = {
       replica: holders.find((it) => it !== gateway && !it.leader)?.number,
       leader: bricks.find((it) => it.leader)?.number,

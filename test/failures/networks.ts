@@ -36,7 +36,7 @@ function cutting(
           stage.usePortals(elsewhere);
           await namespaces.cut(victim, from);
           await sleep(durationMs);
-          await stage.rejoin([victim], () => namespaces.heal(victim));
+          await stage.rejoin([victim], () => namespaces.heal());
         });
       },
       end: () => namespaces.dispose(),

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Machines } from "../harness/real-cluster-io.ts";
@@ -24,7 +24,25 @@ export class SickDisks implements Machines {
   }
 
   command(brick: number): string[] {
-    return ["env", `LD_PRELOAD=${this.#library}`, `SICK_DISK=${this.#folder}/${brick}`];
+    const controls = [`SICK_DISK=${this.#folder}/${brick}`, `TEAR_WRITE=${this.#tearFile(brick)}`];
+    return ["env", `LD_PRELOAD=${this.#library}`, ...controls];
+  }
+
+  #tearFile(brick: number): string {
+    return `${this.#folder}/${brick}.tear`;
+  }
+
+  /** Tears the next large batch of the brick's log, and stops its process. */
+  tearNextWrite(brick: number): void {
+    writeFileSync(this.#tearFile(brick), "");
+  }
+
+  hasTorn(brick: number): boolean {
+    return !existsSync(this.#tearFile(brick));
+  }
+
+  stopTearing(brick: number): void {
+    rmSync(this.#tearFile(brick), { force: true });
   }
 
   delayWrites(brick: number, delayMs: number): void {

@@ -2,7 +2,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { grainsPerShardRun } from "../../brick/cluster/cluster-state.ts";
 import { grainBytes } from "../../brick/sizes.ts";
 import { votersWanted } from "../../control/planning/voters.ts";
-import { Initiator } from "../harness/load/initiator-io.ts";
 import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
 import { type Machines, RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { hangMsMax } from "../harness/wait-io.ts";
@@ -92,19 +91,6 @@ export class Stage {
   async gateway(): Promise<number> {
     const volume = await this.cluster.callApi("GET /v1/volumes/{name}", { name: "disk0" });
     return volume.servedBy ?? 1;
-  }
-
-  /** Makes the brick the gateway, with SET TARGET PORT GROUPS (SPC-4 §6.43). False if refused. */
-  async moveVolume(brick: number): Promise<boolean> {
-    const [host, port] = this.cluster.portal(brick).split(":");
-    const target = targetOf("disk0");
-    const session = await Initiator.connect({ host: host!, port: Number(port), target });
-    // TEST UNIT READY takes the new session's unit attention.
-    await session.command(Buffer.alloc(6), {});
-    const cdb = Buffer.of(0xa4, 0x0a, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0);
-    const { status } = await session.command(cdb, { write: Buffer.of(0, 0, 0, 0, 0, 0, 0, brick) });
-    await session.logout();
-    return status === 0;
   }
 
   /** Sets the portals that the load uses from its next login on. */

@@ -12,6 +12,7 @@ import { pidFileHolder, readPid } from "../../tools/endisk/server/pid-file-io.ts
 import { endProcess } from "./end-process-io.ts";
 import { endiskPath, runClient } from "./endisk-io.ts";
 import { freePortBlock, portsPerBlock } from "./free-port-io.ts";
+import { Initiator } from "./load/initiator-io.ts";
 import { runTool, type ToolResult } from "./run-tool-io.ts";
 import { hangMsMax, type WaitOptions, waitFor } from "./wait-io.ts";
 
@@ -56,6 +57,8 @@ export interface RealClusterOptions {
   portalHost?: string;
   /** Runs the bricks on separate addresses. By default all of them use loopback. */
   machines?: Machines;
+  /** The number of the brick that joins as a witness, if the bricks are started separately. */
+  witness?: number;
   /** Opens the site ports. Other sites are told to use the same port numbers at this host. */
   siteHost?: string;
   /** The path of an `endisk`, such as another build's. Each command starts it anew. */
@@ -64,6 +67,8 @@ export interface RealClusterOptions {
 
 export class RealCluster {
   readonly lines: string[] = [];
+  /** The bricks that `callApi` tries. Null means all. */
+  askedBricks: readonly number[] | null = null;
   readonly #options: RealClusterOptions;
   #folder: string | null = null;
   #ports: PortPlan | null = null;
@@ -249,6 +254,7 @@ export class RealCluster {
       writePrivateFile(tokenFile, (await this.callApi("POST /v1/join-tokens")).token);
     }
     const joining = ["--join", this.api(through), "--token-file", tokenFile];
+    if (number === this.#options.witness) joining.push("--witness");
     return [...this.#newBrickArgs(number), ...joining];
   }
 
@@ -278,7 +284,9 @@ export class RealCluster {
     route: Name,
     ...fields: FieldsOf<Name>
   ): Promise<ReplyOf<Name>> {
-    const reply = await apiClient(findCluster({ data: this.data }))(route, ...fields);
+    const { addresses, ...found } = findCluster({ data: this.data });
+    const asked = this.askedBricks?.map((number) => this.api(number)) ?? addresses;
+    const reply = await apiClient({ ...found, addresses: asked })(route, ...fields);
     if (!reply.ok) throw new Error(`${reply.fault.code}: ${reply.fault.message}`);
     return reply.value;
   }
@@ -354,6 +362,19 @@ export class RealCluster {
     if (up?.pid !== undefined) process.kill(up.pid, "SIGKILL");
     for (const pid of pids) process.kill(pid, "SIGKILL");
     await gone;
+  }
+
+  /** Makes the brick the gateway, with SET TARGET PORT GROUPS (SPC-4 §6.43). False if refused. */
+  async moveGateway(volume: string, brick: number): Promise<boolean> {
+    const [host, port] = this.portal(brick).split(":");
+    const target = targetOf(volume);
+    const session = await Initiator.connect({ host: host!, port: Number(port), target });
+    // TEST UNIT READY takes the new session's unit attention.
+    await session.command(Buffer.alloc(6), {});
+    const cdb = Buffer.of(0xa4, 0x0a, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0);
+    const { status } = await session.command(cdb, { write: Buffer.of(0, 0, 0, 0, 0, 0, 0, brick) });
+    await session.logout();
+    return status === 0;
   }
 
   /** Makes garbage collection begin now, as it does after a deletion, and not within minutes. */

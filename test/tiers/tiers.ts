@@ -207,6 +207,7 @@ export const tiers: readonly Tier[] = [
     packages: {
       mmdebstrap: "/usr/bin/mmdebstrap",
       "systemd-container": "/usr/bin/systemd-nspawn",
+      nftables: "/usr/sbin/nft",
       iproute2: "/usr/bin/ip",
       e2fsprogs: "/usr/sbin/mkfs.ext4",
       git: "/usr/bin/git",
