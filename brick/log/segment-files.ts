@@ -103,21 +103,38 @@ export class SegmentFiles {
     }
   }
 
+  /** The length of the file that has the segment's name now, or 0 if there is none. */
+  async sizeOnDisk(segment: number): Promise<number> {
+    const file = await this.#openAnew(segment);
+    if (file === null) return 0;
+    try {
+      return await file.sizeBytes();
+    } finally {
+      await file.close();
+    }
+  }
+
   /** Durably gives the segment an empty file, and returns true, if there is none to open. */
   async createIfLost(segment: number): Promise<boolean> {
+    const found = await this.#openAnew(segment);
+    await found?.close();
+    if (found !== null) return false;
+    for (const uncached of [false, true]) {
+      const open = this.#open.get(handleOf(segment, uncached));
+      if (open !== undefined) this.#close(open);
+    }
+    await this.with(segment, (file) => file.sync(), { create: true });
+    await this.#disk.syncFolder(logFolder);
+    return true;
+  }
+
+  /** Null if the file is gone. A handle that is open already would also reach a deleted file. */
+  async #openAnew(segment: number): Promise<DiskFile | null> {
     try {
-      // A handle that is open already would also reach a file that has been deleted.
-      await (await this.#disk.open(segmentPath(segment, this.hasSlots(segment)))).close();
-      return false;
+      return await this.#disk.open(segmentPath(segment, this.hasSlots(segment)));
     } catch (error) {
       if (!(error instanceof DiskError && error.code === "ENOENT")) throw error;
-      for (const uncached of [false, true]) {
-        const open = this.#open.get(handleOf(segment, uncached));
-        if (open !== undefined) this.#close(open);
-      }
-      await this.with(segment, (file) => file.sync(), { create: true });
-      await this.#disk.syncFolder(logFolder);
-      return true;
+      return null;
     }
   }
 

@@ -18,6 +18,8 @@ export interface Segment {
   writtenBytes: number;
   /** Bytes of durable batches, or of all slots. */
   flushedBytes: number;
+  /** Where the file ends, if it was found deleted or cut short (lost-files.ts). Else infinite. */
+  lostFromBytes: number;
   /** Log position of the last batch; 0 before the first. */
   lastPosition: number;
   /** The bytes of the chunks that the index still points to, including their record headers. */
@@ -38,6 +40,7 @@ export function newSegment(number: number): Segment {
     preparedBytes: 0,
     writtenBytes: 0,
     flushedBytes: 0,
+    lostFromBytes: Number.POSITIVE_INFINITY,
     lastPosition: 0,
     liveBytes: 0,
     namedSlots: null,
@@ -52,4 +55,5 @@ export function startNewEpoch(segment: Segment): void {
   segment.lastPosition = 0;
   segment.writtenBytes = 0;
   segment.flushedBytes = 0;
+  segment.lostFromBytes = Number.POSITIVE_INFINITY;
 }

@@ -112,6 +112,23 @@ export class SlotTable {
     if (this.#leaving !== undefined) this.#unlist(this.#leaving);
   }
 
+  /** Call when `lostFromBytes` changes. No slot is taken in a file that is too short. */
+  updateListing({ number }: Segment): void {
+    const found = this.#segments.get(number)!;
+    this.#unlist(found);
+    this.#list(found);
+  }
+
+  /** Whether a slot of this segment has been taken, and is neither named nor dropped yet. */
+  isBeingWritten({ number }: Segment): boolean {
+    const held = new Map(this.#segments.get(number)?.held);
+    for (const { segment, offsetBytes } of [...this.#dropped, ...this.#collecting]) {
+      const run = runOf(offsetBytes);
+      if (segment === number) held.set(run, (held.get(run) ?? 0) & ~bitOf(offsetBytes));
+    }
+    return [...held.values()].some((bits) => bits !== 0);
+  }
+
   /** Takes the next slot of the cursor's run, or else the first of a free run. */
   takeInRun(cursor: SlotCursor): Slot | null {
     const slot = this.#takeAt(cursor);
@@ -172,7 +189,7 @@ export class SlotTable {
 
   #takeAt({ segment, run }: SlotCursor): Slot | null {
     const found = this.#segments.get(segment);
-    if (found === undefined || found === this.#leaving) return null;
+    if (found === undefined || !this.#isOpen(found)) return null;
     const bits = run * runSlots < this.#slotCount ? this.#freeBits(found, run) : 0;
     if (bits === 0) return null;
     const slot = { segment, offsetBytes: run * runBytes + Math.clz32(bits << 16) * slotBytes };
@@ -192,7 +209,11 @@ export class SlotTable {
     else found.held.set(run, held);
     this.#countRun(found, run, 1);
     if (classBefore !== this.#classOf(found)) classBefore.delete(found);
-    if (found !== this.#leaving) this.#list(found);
+    this.#list(found);
+  }
+
+  #isOpen(found: SlotSegment): boolean {
+    return found !== this.#leaving && !Number.isFinite(found.segment.lostFromBytes);
   }
 
   #countRun(found: SlotSegment, run: number, sign: 1 | -1): void {
@@ -205,6 +226,7 @@ export class SlotTable {
   }
 
   #list(found: SlotSegment): void {
+    if (!this.#isOpen(found)) return;
     this.#classOf(found).add(found);
     if (found.freeRunCount > 0) this.#withFreeRun.add(found);
     else this.#withFreeRun.delete(found);

@@ -9,7 +9,7 @@ import { totalBytes } from "../memory/parts.ts";
 import type { Clock } from "../platform/platform.ts";
 import type { Trace } from "../platform/traces.ts";
 import { type ChunkIndex, keyName } from "./index/chunk-index.ts";
-import { chunkEntry } from "./index/store-keys.ts";
+import { type ChunkEntry, chunkEntry } from "./index/store-keys.ts";
 import { PendingChunks } from "./pending-chunks.ts";
 import type { ChunkRead, ChunkReads, ChunksRead } from "./reads/chunk-reads.ts";
 import type { SliceReads } from "./reads/slice-reads.ts";
@@ -217,6 +217,11 @@ export class ChunkStore {
   has(key: Buffer): boolean {
     const entry = this.#deps.index.find(key);
     return entry !== null && !entry.damaged;
+  }
+
+  /** Where the index has the chunk, so that the simulator can look at its bytes. */
+  locate(key: Buffer): ChunkEntry | null {
+    return this.#deps.index.find(key);
   }
 
   /** The chunk's only owner, or `noOwner` if it is shared or absent. */

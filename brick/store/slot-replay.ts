@@ -51,17 +51,6 @@ export class SlotReplay {
     segments.slots.freeCollected();
   }
 
-  /** Marks the chunks of lost files as damaged, so that no put is answered as a duplicate. */
-  async noteLost(lost: ReadonlySet<number>, onDamaged: (key: Buffer) => void): Promise<void> {
-    if (lost.size === 0) return;
-    const { index } = this.#deps;
-    this.#platform.log(`store: files of slots are missing: ${lost.size}`, "error");
-    for await (const { key, entry } of index.search(({ segment }) => lost.has(segment))) {
-      index.set(keyName(key), { ...entry, damaged: true }, entry);
-      onDamaged(key);
-    }
-  }
-
   /** Takes every intact record of the replay, in order. */
   note({ type, boot, position }: RecordHeader, body: Buffer): void {
     this.#lastPositions.set(boot, position);
@@ -76,7 +65,12 @@ export class SlotReplay {
     for (const { boot, position, chunks } of this.#records) {
       const slots = chunks.map(({ location }) => location);
       const segment = segments.byNumber.get(slots[0]!.segment);
-      if (segment?.state !== "slots" || segment.epoch !== slots[0]!.epoch) continue;
+      if (segment !== undefined && segment.epoch !== slots[0]!.epoch) continue;
+      if (segment?.state !== "slots") {
+        // The file is lost, and no checkpoint has known of it.
+        for (const { key } of chunks) if (index.find(key) === null) onDamaged(key);
+        continue;
+      }
       await this.#sync(segment.number);
       const mustBeIntact = !this.#isIndexOld && position < this.#lastPositions.get(boot)!;
       await hashSlots(files, slots, (hashed) => {

@@ -184,29 +184,23 @@ export async function findSegments(
   }
 }
 
-/**
- * Call once the index is accepted. The file names say which segments hold slots. Returns the
- * segments whose files of slots were lost.
- */
+/** Call once the index is accepted. The file names say which segments hold slots. */
 export async function findSlots(
   disk: Disk,
   files: SegmentFiles,
   segments: SegmentTable,
-): Promise<Set<number>> {
-  const lost = new Set<number>();
+): Promise<void> {
   // A killed process may have renamed a file without syncing the folder.
   if (segments.byNumber.size > 0) await disk.syncFolder(logFolder);
   for (const segment of segments.byNumber.values()) {
     const { number, state } = segment;
     if (state === "slots" && !files.hasSlots(number)) {
-      lost.add(number);
-      // Its free slots must be writable.
+      // The file is lost. An empty one stands for it until lost-files.ts has marked its chunks.
       await files.with(number, (file) => file.sync(), { create: true });
       await files.setKind(number, true);
     }
     if (files.hasSlots(number)) segments.slots.add(segment);
   }
-  return lost;
 }
 
 /**

@@ -13,6 +13,7 @@ import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
 import { ChunkIndex, keyName } from "./index/chunk-index.ts";
 import { chunkEntry } from "./index/store-keys.ts";
+import { findShortFiles, LostFiles } from "./lost-files.ts";
 import { MapRecordWriter } from "./map-record-writer.ts";
 import { ChunkReads } from "./reads/chunk-reads.ts";
 import { OutboardFile } from "./reads/outboard-file.ts";
@@ -79,6 +80,7 @@ export class Store {
   readonly chunks: ChunkStore;
   readonly mapRecords: MapRecordWriter;
   readonly upkeep: StoreUpkeep;
+  readonly lostFiles: LostFiles;
   readonly gauge: SpaceGauge;
   readonly throttle: Throttle;
   /** When each chunk was last protected from garbage collection. */
@@ -132,7 +134,9 @@ export class Store {
     await platform.disk.syncFolder("");
     await findSegments(files, table, rows);
     await refuseLostIndex(platform, { superblock, files, segments: table, hasRows: rows.size > 0 });
-    const lostSegments = await findSlots(platform.disk, files, table);
+    await findSlots(platform.disk, files, table);
+    const all = [...table.byNumber.values()];
+    const short = await findShortFiles({ platform, segments: table, files }, all);
     const totals = { count: checkpoint.chunkCount, bytes: checkpoint.chunkBytes };
     const index = new ChunkIndex(kv, table, totals, options.memory);
     for (const participant of options.participants) participant.begin?.(kv);
@@ -144,7 +148,6 @@ export class Store {
     const slotReplay = new SlotReplay(platform, { segments: table, files, index });
     const isIndexOld = checkpoint.slotGeneration < superblock.slotGeneration;
     if (isIndexOld) await slotReplay.correctOldIndex();
-    await slotReplay.noteLost(lostSegments, onDamaged);
     const sinks = replaySinks(index, slotReplay, options.participants, onDamaged);
     const replayed = await replayFrom(platform, identity, table, checkpoint, sinks);
     if (indexDisk !== platform.disk && replayed.end.position === checkpoint.position)
@@ -158,7 +161,10 @@ export class Store {
     const tornTail = superblock.tornTail || !replayed.clean;
     const damaged = superblock.damaged || isTailDamaged || replayed.damage.length > 0;
     const hasUnhealedDamage =
-      superblock.hasUnhealedDamage || isTailDamaged || damage.length + damagedKeys.length > 0;
+      superblock.hasUnhealedDamage ||
+      isTailDamaged ||
+      damage.length + damagedKeys.length > 0 ||
+      short.some(({ liveBytes }) => liveBytes > 0);
     // A lost index may be one generation ahead, and must count as old if somebody puts it back.
     const slotGeneration = isIndexOld ? superblock.slotGeneration + 2 : checkpoint.slotGeneration;
     const known: Superblock = {
@@ -171,6 +177,10 @@ export class Store {
     if (!isDeepStrictEqual(known, superblock)) await copies.write(known);
     // 5. Destroy a torn batch, and continue the log in another segment.
     if (replayed.torn !== null) await eraseTorn(files, replayed.torn);
+    // A file that was truncated while the log wrote to it has a hole, and may have its length.
+    const holed = superblock.damaged ? table.byNumber.get(checkpoint.segment) : undefined;
+    if (holed !== undefined)
+      holed.lostFromBytes = Math.min(holed.lostFromBytes, table.segmentBytes);
     const last = replayed.clean ? table.byNumber.get(replayed.end.segment) : undefined;
     segments.start(last ?? null);
     const log = new Log(platform, identity, segments, files, replayed.end);
@@ -286,6 +296,13 @@ export class Store {
       cleaner,
       evacuator: new SlotEvacuator({ ...logParts, cleaner, scrub, checkpoint }),
       scrub,
+    });
+    this.lostFiles = new LostFiles({
+      ...logParts,
+      platform,
+      reads,
+      checkpoints: this.#checkpoints,
+      noteLogDamaged: () => this.changeSuperblock({ damaged: true, hasUnhealedDamage: true }),
     });
     log.onCommitted = () => this.#afterCommit();
   }

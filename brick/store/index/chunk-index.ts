@@ -159,8 +159,13 @@ export class ChunkIndex {
     return this.#collecting.get(name);
   }
 
+  /** A chunk beyond the end of its file counts as damaged before a search has marked it. */
   #currentOrNull(entry: ChunkEntry | null): ChunkEntry | null {
-    return entry !== null && this.isCurrent(entry) ? entry : null;
+    if (entry === null) return null;
+    const segment = this.#segments.byNumber.get(entry.segment);
+    if (segment?.epoch !== entry.epoch) return null;
+    const isLost = entry.offsetBytes + entry.lengthBytes > segment.lostFromBytes;
+    return isLost ? { ...entry, damaged: true } : entry;
   }
 
   /**

@@ -143,9 +143,13 @@ export class ChunkReads {
   noteCorrupt(key: Buffer, entry: ChunkEntry): void {
     const now = this.#index.find(key);
     if (now === null || now.damaged) return;
-    if (!isSameLocation(now, entry)) return;
+    if (isSameLocation(now, entry)) this.markCorrupt(key, now);
+  }
+
+  /** Like `noteCorrupt`, for an entry that is current. */
+  markCorrupt(key: Buffer, entry: ChunkEntry): void {
     this.#counters.corruptChunks += 1;
-    this.#index.markDamaged(key, now);
+    this.#index.markDamaged(key, entry);
     this.onDamaged(key);
   }
 

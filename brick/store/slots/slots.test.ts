@@ -237,7 +237,7 @@ test("a lost file of slots costs only its chunks", async () => {
   const image = scene.image();
   image.names.delete(placeOf(image, 1).path);
   const again = await Scene.open(image);
-  assert.deepEqual(again.store.damagedAtOpen, [keyOf(1)]);
+  assert.deepEqual([await again.stored(), again.store.superblock.hasUnhealedDamage], [[], true]);
   await again.put([1]);
   assert.deepEqual(await again.stored(), [1]);
 });

@@ -2,6 +2,8 @@ import { chunkHealMessage, decodeChunkHeal } from "../../chunk/heal-messages.ts"
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { brickOf, isReachable } from "../../cluster/cluster-state.ts";
 import { readPlacement } from "../../cluster/placement/placement.ts";
+import type { MapService } from "../../map/map-service.ts";
+import { chunksExpectedHere } from "../../map/replica/new-hints.ts";
 import { DiskError, type Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Worker, Workers } from "../../platform/workers.ts";
@@ -24,6 +26,7 @@ interface HealDeps {
   readonly calls: Calls;
   readonly self: BrickNumber;
   readonly store: Store;
+  readonly map: MapService;
   readonly share: TimeShare;
   readonly state: () => ClusterState;
   /** Reports that no brick has a good copy. Only the map can tell whether the chunk is needed. */
@@ -34,19 +37,20 @@ interface HealDeps {
 /** A step of the scrub reads what is due in a second, but no more than this. */
 const scrubStepBytesMax = 1 * MiB;
 const scrubRetryMsMax = 60_000;
+const checkFilesEveryMs = 1000;
 
 /**
  * Repairs damage on this brick's medium. The scrub reads and verifies the whole store again and
- * again, slowly. Every chunk that a read, the scrub or the replay finds damaged is fetched from
- * another brick and stored again. Only the map knows the holders of a chunk, so all bricks are
- * asked, in the order in which they are likely to have it. A fragment that no other brick has is
- * rebuilt from the others of its chunk.
+ * again, slowly. Every chunk that is found damaged, or missing although the map lists it here, is
+ * fetched from another brick and stored again. Only the map knows the holders of a chunk, so all
+ * bricks are asked, in the order in which they are likely to have it. A fragment that no other
+ * brick has is rebuilt from the others of its chunk.
  */
 export class Heal {
   readonly counters: HealCounters = { healBytes: 0, healedChunks: 0 };
   /** How many times a chunk was found damaged or missing since this brick started. */
   notedCount = 0;
-  /** How many of these did not fit into the queue. */
+  /** How many times damage was found that is not in the queue. `Refill` must search for it. */
   droppedCount = 0;
   readonly #deps: HealDeps;
   readonly #options: HealOptions;
@@ -54,6 +58,7 @@ export class Heal {
   readonly #queue = new Map<string, { key: Buffer; atMs: number }>();
   readonly #scrubbing: Worker;
   readonly #healing: Worker;
+  readonly #checkingFiles: Worker;
   /** Healing's last use of the store. Closing waits for this, and not for fetches from peers. */
   #storing = Promise.resolve(true);
   #scrubSavedMs: number;
@@ -65,6 +70,12 @@ export class Heal {
     const { store, calls, workers } = deps;
     this.#scrubbing = workers.add("scrub", () => this.#scrub());
     this.#healing = workers.add("heal", () => this.#healNext(), null);
+    this.#checkingFiles = workers.add("file check", (worker) => this.#checkFiles(worker));
+    store.lostFiles.onLoss = () => this.#noteUnqueued();
+    deps.map.onCommit.push((replica, entry) => {
+      for (const key of chunksExpectedHere(replica, entry))
+        if (!store.chunks.has(key)) this.noteDamaged(key);
+    });
     store.chunks.onDamaged = (key) => this.noteDamaged(key);
     store.marks.onDamagedReleased = (name) => this.#queue.delete(name);
     for (const key of store.damagedAtOpen) this.noteDamaged(key);
@@ -86,17 +97,22 @@ export class Heal {
     // A restart loses the queue.
     this.#deps.store.setUnhealedDamage(true);
     if (this.#queue.size >= this.#options.queueKeysMax) {
-      this.droppedCount += 1;
+      this.#noteUnqueued();
       return;
     }
     this.#queue.set(name, { key: Buffer.from(key), atMs: 0 });
     this.#healing.start();
   }
 
+  #noteUnqueued(): void {
+    this.#deps.store.setUnhealedDamage(true);
+    this.droppedCount += 1;
+  }
+
   /** Resolves once neither the scrub nor healing uses the store any more. */
   async close(): Promise<void> {
     this.#healing.stop();
-    await Promise.all([this.#scrubbing.close(), this.#storing]);
+    await Promise.all([this.#scrubbing.close(), this.#checkingFiles.close(), this.#storing]);
   }
 
   async #healNext(): Promise<number | null> {
@@ -158,6 +174,21 @@ export class Heal {
     this.counters.healedChunks += 1;
     this.#deps.platform.trace("chunk.healed");
     return bytes.length;
+  }
+
+  async #checkFiles(worker: Worker): Promise<number> {
+    const { lostFiles } = this.#deps.store;
+    try {
+      if (!(await lostFiles.mustStop())) {
+        await lostFiles.step();
+        return checkFilesEveryMs;
+      }
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      worker.noteError(error.message);
+      return checkFilesEveryMs;
+    }
+    throw new DiskError("ENOENT", "the file that the log is writing was deleted or cut short");
   }
 
   async #scrub(): Promise<number> {

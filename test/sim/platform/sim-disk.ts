@@ -135,6 +135,19 @@ export class SimDiskStore {
     this.#kvs.delete(folder);
   }
 
+  /** For tests: durably deletes a file. Its open handles still reach it. */
+  loseFile(path: string): void {
+    this.#changeNames(folderOf(path), (names) => names.delete(path));
+    this.#durableNames.delete(path);
+  }
+
+  /** For tests: durably cuts a file short. */
+  cutFile(path: string, sizeBytes: number): void {
+    const file = this.#names.get(path)!;
+    file.truncate(sizeBytes);
+    file.endSync(file.beginSync());
+  }
+
   keepKv(folder: string, kv: SimKvStore): void {
     this.#kvs.set(folder, kv);
   }
