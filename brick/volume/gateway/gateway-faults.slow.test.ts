@@ -200,6 +200,27 @@ test("a brick that returns before a degraded write is answered gets its copy", a
   }
 });
 
+test("a cancelled write that has landed with too few copies is not answered GOOD", async () => {
+  const bench = makeBench(makeCluster(5, { copies: 3, degradedWrites: true }, 3), uncached);
+  const { cluster, gateway } = bench;
+  cluster.brick(3).alive = false;
+  cluster.setBrick(3, { status: "down", reachable: false });
+  for (const shard of [0, 1, 2, 3, 4]) cluster.setShard(shard, { primary: 2, members: [1, 2] });
+  await write(bench, 8 << 20, fillWith(30, 8));
+  cluster.brick(2).frozen = true;
+  const task = new VolumeTask();
+  const written = gateway.write(0, [small], { task });
+  await cluster.time.run(20);
+  cluster.brick(3).alive = true;
+  cluster.setBrick(3, { status: "up", reachable: true });
+  cluster.brick(2).frozen = false;
+  while (holdersOf(bench, small).length === 0) await cluster.time.run(0.01);
+  task.cancel();
+  const result = await cluster.time.until(written);
+  assert.deepEqual(holdersOf(bench, small), [1, 2]);
+  assert.equal(result.ok || result.fault.code, "unavailable");
+});
+
 test("a cancelled write is answered only once it can no longer commit", async () => {
   const bench = makeBench(makeCluster(6), uncached);
   const { cluster, gateway } = bench;

@@ -1,3 +1,4 @@
+import { assert } from "../../assert.ts";
 import { copiesNeeded } from "../../cluster/placement/redundancy.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
@@ -76,8 +77,9 @@ export class Writes {
  *     writing ──cancel, when every piece has begun──▶ finishing ──▶ settled
  *     waiting, writing, taking ──cancel before that──▶ cancelling ──▶ settled
  *
- * A finishing command still succeeds if all its pieces commit. A cancelling one has failed. In a
- * synchronous mirror, a settled command waits for the other site before it is answered.
+ * A finishing command still succeeds if all its pieces commit with enough copies. A cancelling one
+ * has failed. In a synchronous mirror, a settled command waits for the other site before it is
+ * answered.
  */
 class WriteOperation extends Operation implements PieceCommand {
   readonly attached: AttachedVolume;
@@ -348,11 +350,16 @@ class WriteOperation extends Operation implements PieceCommand {
     if (!this.isCancelled() && !this.#haveAllBegun()) return;
     if (!this.isCancelled() && this.#rewriteUnderReplicated()) return;
     const landed = this.#state !== "cancelling" && this.#landedCount === this.#startedCount;
+    const isShort = this.#shortPieces().length > 0;
     this.#state = "settled";
     if (this.#listNode !== null) this.#unsettled.leave(this.#listNode);
-    if (landed) this.attached.stats.degradedWrites += this.#underReplicated.length;
     if (this.#isCrossing) this.attached.hold.endCrossing();
-    const fault = landed ? null : this.#fault;
+    // The write has landed, so the answer must not say that it was cancelled.
+    const fault = !landed ? this.#fault : isShort ? unavailable("too few copies were made") : null;
+    if (fault === null) {
+      assert(landed && !isShort, "a write that is answered GOOD has all the copies that it needs");
+      this.attached.stats.degradedWrites += this.#underReplicated.length;
+    }
     const mirrored = this.#mirroredNow();
     if (mirrored !== null) this.#answerAfterMirror(mirrored, fault);
     else {
@@ -383,16 +390,21 @@ class WriteOperation extends Operation implements PieceCommand {
     this.memory?.release();
   }
 
+  /** The pieces that have landed with fewer copies than a write must make now. */
+  #shortPieces(): readonly LandedPiece[] {
+    if (this.#underReplicated.length === 0) return noneLanded;
+    const needed = copiesNeeded(this.attached.state(), this.attached.record);
+    return this.#underReplicated.filter(({ copies }) => copies < needed);
+  }
+
   /**
    * Rewrites the under-replicated pieces if a brick has come back since they were stored, so that
    * an acknowledged write has as many copies as are possible now. Returns true if it started any.
    */
   #rewriteUnderReplicated(): boolean {
-    if (this.#underReplicated.length === 0) return false;
-    const needed = copiesNeeded(this.attached.state(), this.attached.record);
-    const due = this.#underReplicated.filter(({ copies }) => copies < needed);
+    const due = this.#shortPieces();
     if (due.length === 0) return false;
-    this.#underReplicated = this.#underReplicated.filter(({ copies }) => copies >= needed);
+    this.#underReplicated = this.#underReplicated.filter((piece) => !due.includes(piece));
     this.#startedCount -= due.length;
     this.#landedCount -= due.length;
     this.#pieces = due.map(({ piece }) => piece);

@@ -340,7 +340,8 @@ export class PieceWrite {
       const chunks = this.#mapOperation!.parts.filter(({ key }) => key !== null);
       return Math.min(...chunks.map((part) => part.holders.length));
     }
-    return this.piece.data === null ? Number.POSITIVE_INFINITY : holders.length;
+    const hasChunk = this.piece.data !== null || this.piece.part !== undefined;
+    return hasChunk ? holders.length : Number.POSITIVE_INFINITY;
   }
 
   /** Updates the map cache with the committed piece. */
