@@ -37,4 +37,6 @@ export interface ReferencedPart extends ChunkPart, OwnedKey {
   /** A cluster state that the source's primary knew when it answered the look-up. */
   readonly knownState?: ClusterState;
   readonly holders: readonly BrickNumber[];
+  /** Gets the holders that lack the chunk; see missing-copies.ts. */
+  readonly onMissing?: (bricks: readonly BrickNumber[]) => void;
 }

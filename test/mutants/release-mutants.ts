@@ -197,8 +197,8 @@ export const releaseMutants: readonly Mutant[] = [
     {
       name: "release: a copy carries its data while a holder is down",
       file: "brick/volume/chunks/chunk-guard.ts",
-      text: "knownState !== undefined &&",
-      instead: "false &&",
+      text: "if (knownState === undefined) return owner === noOwner;",
+      instead: "return owner === noOwner;",
       scenario: "a copy moves no data while a holder is cut off, which then keeps the chunk",
     },
     {
@@ -234,7 +234,7 @@ export const releaseMutants: readonly Mutant[] = [
     {
       name: "release: a copy lists a holder that did not answer",
       file: "brick/volume/chunks/chunk-guard.ts",
-      text: "if (owner === noOwner) return true;",
+      text: "if (knownState === undefined) return owner === noOwner;",
       instead: "return true;",
       scenario: "a copy lists a brick that is down only if the source's primary knew of that",
     },

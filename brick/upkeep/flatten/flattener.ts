@@ -13,6 +13,7 @@ import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
+import { healIfListed } from "../../volume/chunks/missing-copies.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
 import type { MapWalk, Page } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
@@ -116,11 +117,12 @@ export function addFlattener(deps: FlattenerDeps): void {
     const planned = read();
     if (planned === null || planned.records.length === 0) return planned !== null;
     const claims = new MergedClaims(deps.calls, state.gcEpoch);
-    await claims.claim(state, planned.sources);
+    const missing = await claims.claim(state, planned.sources);
     // The sources may have been moved or dropped meanwhile.
     const merged = mayGoOn() ? read() : null;
     if (merged === null || !claims.cover(deps.state(), merged.sources)) return false;
-    const { records } = merged;
+    const { records, sources } = merged;
+    healIfListed(deps.calls, missing, sources);
     if (records.length === 0) return true;
     const { promise, resolve } = Promise.withResolvers<void>();
     assert(walk.goal === String(flattening.branch), "records go to the branch they were read for");

@@ -5,6 +5,7 @@ import { isTooOld } from "../../cluster/epochs.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import type { MissingCopy } from "../../volume/chunks/missing-copies.ts";
 
 /**
  * A merged record outlives its sources, which release their chunks when they are dropped. So the
@@ -21,19 +22,23 @@ export class MergedClaims {
     this.#gcEpoch = gcEpoch;
   }
 
-  /** Resolves when each holder has answered or timed out. */
-  async claim(state: ClusterState, sources: readonly Extent[]): Promise<void> {
+  /** Resolves to the copies that are missing, when each holder has answered or timed out. */
+  async claim(state: ClusterState, sources: readonly Extent[]): Promise<MissingCopy[]> {
+    const lacking: MissingCopy[] = [];
     const byBrick = Map.groupBy(this.#missing(state, sources), ({ brick }) => brick);
     const asked = [...byBrick].map(async ([brick, claims]) => {
       while (claims.length > 0) {
         const part = claims.splice(0, markKeysMax);
         const chunks = part.map(({ key }) => ({ key, owner: noOwner }));
         const marks = { gcEpoch: this.#gcEpoch, source: "other", chunks } as const;
-        if ((await this.#calls.request(brick, chunkMarkMessage, marks)) === null) return;
+        const has = await this.#calls.request(brick, chunkMarkMessage, marks);
+        if (has === null) return;
         for (const { name } of part) this.#answered.add(name);
+        lacking.push(...part.filter((_, at) => has[at] === false));
       }
     });
     await Promise.all(asked);
+    return lacking;
   }
 
   /** Whether these extents may be copied now. */

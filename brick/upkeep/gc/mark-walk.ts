@@ -1,5 +1,4 @@
 import { assert } from "../../assert.ts";
-import { chunkHealMessage, encodeChunkHeal, healKeysMax } from "../../chunk/heal-messages.ts";
 import { type ChunkMarks, chunkMarkMessage, markKeysMax } from "../../chunk/mark-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isDoubted, isSteady, markPassOf, markSourceOf } from "../../cluster/epochs.ts";
@@ -16,6 +15,7 @@ import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
+import { tellToHeal } from "../../volume/chunks/missing-copies.ts";
 import { fittingHints } from "../walk/fitting-hints.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
@@ -300,11 +300,8 @@ export class MarkWalk {
   /** Tells bricks which chunks they lack. A brick with a damaged log may not know what it lost. */
   #tellShortfalls(page: MarkPage): void {
     for (const [brick, keys] of page.shortfalls(this.#deps.state())) {
-      for (let from = 0; from < keys.length; from += healKeysMax) {
-        const part = keys.slice(from, from + healKeysMax).map((key) => Buffer.from(key));
-        this.#deps.calls.tell(brick, chunkHealMessage, encodeChunkHeal(part));
-        this.counters.shortfalls += part.length;
-      }
+      tellToHeal(this.#deps.calls, brick, keys);
+      this.counters.shortfalls += keys.length;
     }
   }
 

@@ -9,19 +9,22 @@ import { type HeldChunk, partsOf } from "../../map/table/stored-parts.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
+import type { MissingCopy } from "../../volume/chunks/missing-copies.ts";
 
 type Ask = (brick: BrickNumber, names: readonly Buffer[]) => Promise<boolean[] | null>;
 
 /**
  * Finds the chunks that the responding bricks have no copy of, or fewer than k fragments. It first
  * asks the bricks that the map lists for each chunk, then all bricks. `isCertain` means that every
- * brick answered, or that none can have them, so the chunks are lost.
+ * brick answered, or that none can have them, so the chunks are lost. `thin` has the other chunks
+ * that a listed brick lacks.
  */
 export async function findMissing<Chunk extends HeldChunk>(
   calls: Calls,
   state: ClusterState,
   chunks: readonly Chunk[],
-): Promise<{ missing: Chunk[]; isCertain: boolean }> {
+): Promise<{ missing: Chunk[]; isCertain: boolean; thin: Map<Chunk, MissingCopy[]> }> {
+  const absent = new Set<string>();
   const found = new Set<string>();
   const isMissing = (chunk: Chunk) =>
     namesOf(chunk).filter((name) => found.has(keyName(name))).length < (chunk.dataFragments ?? 1);
@@ -34,7 +37,10 @@ export async function findMissing<Chunk extends HeldChunk>(
       const names = sought.slice(from, from + hasKeysMax);
       const has = isReachable(brickOf(state, brick)) ? await how(brick, names) : null;
       if (has?.length !== names.length) return false;
-      for (const [at, name] of names.entries()) if (has[at]) found.add(keyName(name));
+      for (const [at, name] of names.entries()) {
+        if (has[at]) found.add(keyName(name));
+        else absent.add(`${keyName(name)}${brick}`);
+      }
     }
     return true;
   };
@@ -56,7 +62,14 @@ export async function findMissing<Chunk extends HeldChunk>(
   const names = doubtful.flatMap(namesOf);
   const answered = await Promise.all(bricks.map((brick) => ask(brick, names, claim)));
   const missing = doubtful.filter(isMissing);
-  return { missing, isCertain: missing.every(isMarkedLost) || !answered.includes(false) };
+  const thin = new Map<Chunk, MissingCopy[]>();
+  for (const chunk of absent.size === 0 ? [] : chunks) {
+    const copies = partsOf(chunk)
+      .flatMap(({ key, holders }) => holders.map((brick) => ({ key, brick })))
+      .filter(({ key, brick }) => absent.has(`${keyName(key)}${brick}`));
+    if (copies.length > 0 && !isMissing(chunk)) thin.set(chunk, copies);
+  }
+  return { missing, isCertain: missing.every(isMarkedLost) || !answered.includes(false), thin };
 }
 
 /** The chunk's key, or the names of all fragments that it can have. */

@@ -16,6 +16,8 @@ import type { Platform } from "../../platform/platform.ts";
 import type { Worker, Workers } from "../../platform/workers.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
+import { healIfListed } from "../../volume/chunks/missing-copies.ts";
+import { recordOfHint } from "../walk/fitting-hints.ts";
 import type { MapWalk, Page, WalkOf } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import { findMissing } from "./chunk-search.ts";
@@ -204,8 +206,10 @@ export class LossCheck {
         chunks.push({ key: Buffer.from(key), owner, holders, dataFragments, at, record });
       }
     }
-    const { missing, isCertain } = await findMissing(calls, state, chunks);
+    const { missing, isCertain, thin } = await findMissing(calls, state, chunks);
     if (!mayGoOn()) return false;
+    for (const [{ record }, copies] of thin)
+      healIfListed(calls, copies, recordOfHint(replica, record.branch, record)?.extents ?? []);
     const lost = missing.filter(({ record, owner }) => !isReleased(replica, record, owner));
     if (lost.length === 0) return true;
     if (isCertain) for (const { at, record: _, ...chunk } of lost) noteLost(found, chunk, at);

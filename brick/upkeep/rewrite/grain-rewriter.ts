@@ -40,6 +40,7 @@ import type { ChunkContext } from "../../volume/chunks/chunk-context.ts";
 import { ChunkReader } from "../../volume/chunks/chunk-reader.ts";
 import { ChunkWriter, type StoreOutcome } from "../../volume/chunks/chunk-writer.ts";
 import type { FetchOutcome } from "../../volume/chunks/fetch-outcome.ts";
+import { healIfListed, type MissingCopy } from "../../volume/chunks/missing-copies.ts";
 import { volumeOptionsDefault } from "../../volume/options.ts";
 import { noHooks, VolumeStats } from "../../volume/stats.ts";
 import { UnreadRecords } from "../gc/unread-records.ts";
@@ -188,7 +189,8 @@ export class GrainRewriter {
    */
   async rewrite(tasks: readonly RewriteTask[], order?: readonly BrickNumber[]): Promise<boolean[]> {
     const memory = new LentMemory();
-    const old = await this.#read(tasks, memory);
+    const missing: MissingCopy[] = [];
+    const old = await this.#read(tasks, memory, missing);
     const rewrites = tasks.map(async (task) => {
       const contents = task.chunks.map((chunk) => contentOf(chunk, (source) => old.get(source)));
       for (const content of contents) if (content !== null) memory.add(() => giveBack(content));
@@ -199,11 +201,22 @@ export class GrainRewriter {
     });
     const areDone = await Promise.all(rewrites);
     memory.release();
+    // Only now, because a chunk that has been replaced needs no healing.
+    for (const { at } of missing.length === 0 ? [] : tasks) {
+      if (!isLeadConfirmed(at.replica)) continue;
+      const records = recordsOfGrain(at.replica, at.branch, at.grain);
+      const extents = records.flatMap(({ value }) => value.extents);
+      healIfListed(this.#deps.calls, missing, extents);
+    }
     return areDone;
   }
 
   /** Step 1: reads and verifies the old chunks into `memory`, as far as they can be read now. */
-  async #read(tasks: readonly RewriteTask[], memory: LentMemory): Promise<Map<Source, Buffer>> {
+  async #read(
+    tasks: readonly RewriteTask[],
+    memory: LentMemory,
+    missing: MissingCopy[],
+  ): Promise<Map<Source, Buffer>> {
     // Large chunks go first: they lie side by side, so that one disk read can get several.
     const sources = sourcesReadFor(tasks.flatMap(({ chunks }) => chunks)).sort(
       (a, b) => b.chunkSectors - a.chunkSectors,
@@ -215,6 +228,7 @@ export class GrainRewriter {
       const done = (outcome: FetchOutcome) => {
         if (outcome.ok) {
           found.set(source, outcome.bytes);
+          missing.push(...(outcome.missing ?? []));
           outcome.memory?.hold();
           memory.add(() => outcome.memory?.release());
         }

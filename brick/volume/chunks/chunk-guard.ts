@@ -70,6 +70,8 @@ export function guardChunk(
       return;
     }
     ended = true;
+    const lacking = holders.filter((brick) => answers.get(brick) === false);
+    if (lacking.length > 0) source.onMissing?.(lacking);
     const listed = [...having, ...away.filter((at) => needsNoClaim(context.state(), source, at))];
     done({ holders: listed.slice(0, holdersMax), gcEpoch });
   };
@@ -116,15 +118,13 @@ export function guardChunk(
 }
 
 /**
- * Whether a copy may list this holder, which is down. It does not sweep, but it would obey a
- * release of the source's owner. A primary that knows of the absence sends none
- * (`mayGetReleases`).
+ * Whether a copy may list this holder, which is down. It must have been down when the source was
+ * looked up. Otherwise it may have swept the chunk since, or get a release of the source's owner. A
+ * primary that knows of the absence sends none (`mayGetReleases`). A handoff has no look-up: its
+ * record stays in the map meanwhile.
  */
 function needsNoClaim(state: ClusterState, source: GuardedSource, brick: BrickNumber): boolean {
   const { owner, knownState } = source;
-  if (owner === noOwner) return true;
-  return (
-    knownState !== undefined &&
-    brickOf(knownState, brick)?.absences === brickOf(state, brick)?.absences
-  );
+  if (knownState === undefined) return owner === noOwner;
+  return brickOf(knownState, brick)?.absences === brickOf(state, brick)?.absences;
 }

@@ -23,6 +23,7 @@ import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 import { CodedSearch, type FetchFragment } from "./coded-search.ts";
 import { type FetchOutcome, searchName } from "./fetch-outcome.ts";
+import type { MissingCopy } from "./missing-copies.ts";
 
 const sweepEveryMs = 10;
 /** The name of a search for a fragment. Readers share the search for its chunk instead. */
@@ -47,6 +48,8 @@ interface Search extends Keyed<Search> {
   readonly asked: Set<BrickNumber>;
   /** Bricks that answered absent or damaged. */
   readonly without: Set<BrickNumber>;
+  /** The holders that answered absent. A search for fragments shares it with their chunk. */
+  missing: MissingCopy[];
   inFlight: number;
   /**
    * Set if the chunk arrived corrupt. It is then requested alone and verified by its holder,
@@ -121,16 +124,19 @@ export class ChunkReader {
     else {
       const end = (outcome: FetchOutcome) => this.#end(search, outcome);
       const coded = { key, owner: noOwner, holders, dataFragments };
-      new CodedSearch(this.#context, coded, this.#fetchFragment, end).advance();
+      new CodedSearch(this.#context, coded, this.#fragmentFetcher(search), end).advance();
     }
   }
 
-  readonly #fetchFragment: FetchFragment = (name, from, done) => {
-    const search = newSearch(name, unshared, from === null ? [] : [from.holder], done);
-    search.slow = from?.slow ?? null;
-    this.#askNext(search);
-    return search;
-  };
+  #fragmentFetcher({ missing }: Search): FetchFragment {
+    return (name, from, done) => {
+      const search = newSearch(name, unshared, from === null ? [] : [from.holder], done);
+      search.slow = from?.slow ?? null;
+      search.missing = missing;
+      this.#askNext(search);
+      return search;
+    };
+  }
 
   isSearching(chunk: SizedChunk): boolean {
     return this.#searches.get(searchName(chunk)) !== undefined;
@@ -292,6 +298,8 @@ export class ChunkReader {
     // A brick that is too busy to read may still have a good copy.
     if (result !== null && result.status !== getStatus.io) {
       search.without.add(brick);
+      if (result.status === getStatus.absent && search.holders.includes(brick))
+        search.missing.push({ key: search.key, brick });
       search.isBrief &&= result.status === getStatus.absent;
       this.#countBadCopy(search, brick, result.status === getStatus.absent ? "missing" : "damaged");
     }
@@ -312,7 +320,9 @@ export class ChunkReader {
       this.#context.stats.missingCopyReads += search.holders.filter((at) =>
         search.without.has(at),
       ).length;
-    const outcome = search.plainBytes > 0 ? expanded(found, search.plainBytes) : found;
+    const { missing, plainBytes } = search;
+    const stored = found.ok && missing.length > 0 ? { ...found, missing } : found;
+    const outcome = plainBytes > 0 ? expanded(stored, plainBytes) : stored;
     search.ended = true;
     if (search.name !== unshared) this.#searches.remove(search);
     for (const done of search.waiting) done(outcome);
@@ -374,6 +384,7 @@ function newSearch(key: Buffer, name: string, holders: readonly BrickNumber[], d
     order: null,
     asked: new Set(),
     without: new Set(),
+    missing: [],
     inFlight: 0,
     alone: false,
     ended: false,

@@ -25,7 +25,7 @@ const frameWeight = 1 / 4;
 
 interface Wish extends SlicesWanted {
   /** Gets null if the slices could not be fetched, so that the caller reads the whole chunk. */
-  readonly done: (bytes: Buffer | null) => void;
+  readonly done: (bytes: Buffer | null, isAbsent?: boolean) => void;
   /** The chunk's cached outboard, or null to fetch it with the slices. */
   readonly outboard: Buffer | null;
 }
@@ -66,11 +66,7 @@ export class SliceReader {
   }
 
   /** Calls `done` synchronously if the slices can be read locally or `brick` is null. */
-  fetch(
-    wanted: SlicesWanted,
-    brick: BrickNumber | null,
-    done: (bytes: Buffer | null) => void,
-  ): void {
+  fetch(wanted: SlicesWanted, brick: BrickNumber | null, done: Wish["done"]): void {
     if (brick === null) {
       done(null);
       return;
@@ -87,13 +83,15 @@ export class SliceReader {
 
   #fetchOwn({ key, first, count }: SlicesWanted, done: Wish["done"]): void {
     const read = this.#own.read(key, first, count);
+    const end = (slices: SliceRead) =>
+      done(this.#verifiedOwn(slices, first), !slices.ok && slices.fault.code === "absent");
     if (!(read instanceof Promise)) {
-      done(this.#verifiedOwn(read, first));
+      end(read);
       return;
     }
     const frame = this.#beginFrame(this.#context.self, [{ done }]);
     void read.then((slices) => {
-      if (this.#endFrame(frame, true)) done(this.#verifiedOwn(slices, first));
+      if (this.#endFrame(frame, true)) end(slices);
     });
   }
 
@@ -185,7 +183,7 @@ export class SliceReader {
       const sinceMs = stages.since(stage.readVerify);
       const proven = fits ? this.#verified(wish, results[index]!) : null;
       stages.took(stage.readVerify, sinceMs);
-      wish.done(proven);
+      wish.done(proven, fits && results[index]!.status === getStatus.absent);
     }
   }
 

@@ -18,6 +18,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import type { ChunkWriter } from "../chunks/chunk-writer.ts";
+import { healingLookUp, type MissingCopy } from "../chunks/missing-copies.ts";
 import type { SliceReader } from "../chunks/slice-reader.ts";
 import type { VolumeOptions } from "../options.ts";
 import { type SlowCommands, slowCommandMs } from "../slow-commands.ts";
@@ -32,7 +33,7 @@ import type { ProjectThrottles } from "./project-throttles.ts";
 import { RangeLock } from "./range-lock.ts";
 import type { ReadAheadBudget } from "./read-ahead-budget.ts";
 import type { Restoring } from "./restoring.ts";
-import { ShardLink, type ShardLinkDeps } from "./shard-link.ts";
+import { Lookup, ShardLink, type ShardLinkDeps } from "./shard-link.ts";
 import { Throttle } from "./throttle.ts";
 import { type Access, isEnded, refusalUnder } from "./unit-check.ts";
 
@@ -261,6 +262,12 @@ export class AttachedVolume implements ShardLinkDeps {
   /** Reports that a read has failed because no brick has this chunk. */
   noteLost(key: Buffer): void {
     this.#deps.context.hooks.chunkLost?.(key);
+  }
+
+  /** Has holders heal the copies that a read of this grain has missed, if they are still listed. */
+  healMissing(grain: number, missing: readonly MissingCopy[]): void {
+    const { wanted, done } = healingLookUp(this.calls, this.platform.clock, missing);
+    this.linkOf(grain).lookup(new Lookup(grain, 1, wanted, done));
   }
 
   linkTo(shard: number): ShardLink {

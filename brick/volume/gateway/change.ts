@@ -93,7 +93,7 @@ export function copyOf(
   const lookup = sameVolume
     ? new OwnLookup(attached)
     : new ForeignLookup(attached, sourceVolume, { task: task ?? null });
-  const carrier = new CopyCarrier(attached, sourceVolume);
+  const carrier = new CopyCarrier(attached, sourceVolume, (request) => lookup.lookUp(request));
   const range = { fromBytes, toBytes: offsetBytes, lengthBytes, sameVolume };
   const lock = attached.lockInSameMirror(source.uuid);
   const foreign = lock && { foreign: { offsetBytes: fromBytes, lengthBytes, lock } };

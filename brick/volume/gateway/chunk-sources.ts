@@ -104,7 +104,10 @@ export class ChunkSources {
     }
     const { fragment } = wanted;
     const able = fragment ? holders.slice(fragment.index, fragment.index + 1) : holders;
-    slices.fetch(wanted, reader.preferredHolder(key, able), (bytes) => {
+    const brick = reader.preferredHolder(key, able);
+    slices.fetch(wanted, brick, (bytes, isAbsent) => {
+      if (isAbsent)
+        this.#attached.healMissing(part.grain, [{ key: (fragment ?? extent).key, brick: brick! }]);
       if (bytes !== null) chunks.put(key, bytes, cachePart);
       if (part.round !== round) return;
       if (bytes !== null) {
@@ -130,6 +133,7 @@ export class ChunkSources {
     const done = (outcome: FetchOutcome) => {
       // Repair may have moved the fragment. With the cached holders, every read would decode.
       if (outcome.ok && outcome.isDegraded) this.#attached.map.forget(part.grain);
+      if (outcome.ok && outcome.missing) this.#attached.healMissing(part.grain, outcome.missing);
       if (part.round === round) this.#fetched(part, index, outcome);
     };
     this.#attached.reader.fetch(part.extents[index]!, done, round === 1);

@@ -6,12 +6,16 @@ import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import { type Extent, hasChunk, isAsWritten } from "../../map/table/grain.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
 import { type FetchOutcome, lossName } from "../chunks/fetch-outcome.ts";
+import { healingLookUp, type MissingCopy } from "../chunks/missing-copies.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
 import type { CopyCommand } from "../volume-command.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import { unavailable } from "./operation.ts";
+import type { Lookup } from "./shard-link.ts";
 import { splitWrite } from "./split.ts";
+
+export type SourceRequest = Pick<Lookup, "firstGrain" | "grainCount" | "wanted" | "done">;
 
 /** One step of a copy: its range and the extents of its source grains. */
 export interface CopyStep {
@@ -54,11 +58,17 @@ const batchSharesMax = 128;
 export class CopyCarrier {
   readonly #attached: AttachedVolume;
   readonly #source: VolumeRecord;
+  readonly #lookUp: (request: SourceRequest) => void;
   #abandoned = false;
   /** Chunks that an earlier attempt found on no brick. */
   #lost = new Set<string>();
 
-  constructor(attached: AttachedVolume, source: VolumeRecord) {
+  constructor(
+    attached: AttachedVolume,
+    source: VolumeRecord,
+    lookUp: (request: SourceRequest) => void,
+  ) {
+    this.#lookUp = lookUp;
     this.#attached = attached;
     this.#source = source;
   }
@@ -73,6 +83,13 @@ export class CopyCarrier {
     const bricksOf = ({ holders }: Extent) => holders.filter((at) => !isGone(state, at));
     if (chunks.some((chunk) => !canReferTo(state, record, bricksOf(chunk)))) return true;
     return chunks.some(({ holders }) => missingPin(state, record, holders) !== null);
+  }
+
+  /** Like `AttachedVolume.healMissing`, for a grain of the source. */
+  healMissing(grain: number, missing: readonly MissingCopy[]): void {
+    const { calls, platform } = this.#attached;
+    const callbacks = healingLookUp(calls, platform.clock, missing);
+    this.#lookUp({ firstGrain: grain, grainCount: 1, ...callbacks });
   }
 
   abandon(): void {
@@ -141,6 +158,7 @@ export class CopyCarrier {
       this.#lost.add(name);
       return "again";
     }
+    if (outcome.missing) this.healMissing(grain, outcome.missing);
     const bytes = bytesOf(share, cipher, outcome.bytes);
     if (bytes === null) {
       return unavailable(`what grain ${grain} of the source holds does not fit its chunk`);

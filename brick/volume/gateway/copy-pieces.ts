@@ -1,17 +1,14 @@
 import { type ClusterState, grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import type { Extent } from "../../map/table/grain.ts";
-import { grainBytes, sectorBytes } from "../../sizes.ts";
+import { type BrickNumber, grainBytes, sectorBytes } from "../../sizes.ts";
 import { copyStepBytesMax } from "../limits.ts";
 import type { Piece } from "../piece.ts";
 import type { VolumeFault } from "../volume.ts";
-import type { CopyCarrier } from "./copy-carrier.ts";
+import type { CopyCarrier, SourceRequest } from "./copy-carrier.ts";
 import { overlaps } from "./copy-carrier.ts";
 import type { PieceSource } from "./piece-source.ts";
-import type { Lookup } from "./shard-link.ts";
 import { splitReference, splitUnmap } from "./split.ts";
-
-export type SourceRequest = Pick<Lookup, "firstGrain" | "grainCount" | "wanted" | "done">;
 
 /** Looks up the extents of a copy's source at the primaries of its shards. */
 export interface CopyLookup {
@@ -176,7 +173,11 @@ export class CopyPieces implements PieceSource {
         unmapTo(from);
         const { key, owner, holders, chunkSectors } = extent;
         const chunkSector = extent.chunkSector + (from - start) / sectorBytes;
-        const part = { key, owner, holders, chunkSector, chunkSectors, knownState };
+        const onMissing = (bricks: readonly BrickNumber[]) => {
+          const missing = bricks.map((brick) => ({ key, brick }));
+          this.#carrier.healMissing(grain, missing);
+        };
+        const part = { key, owner, holders, chunkSector, chunkSectors, knownState, onMissing };
         pieces.push(...splitReference(from + shiftBytes, to - from, part));
         at = to;
       }

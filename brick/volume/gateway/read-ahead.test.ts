@@ -41,6 +41,7 @@ class Scene {
       },
       readAheadBudget: this.space,
       stats: this.stats,
+      healMissing: () => {},
       nowMs: () => this.nowMs,
     };
     return new ReadAhead(side);

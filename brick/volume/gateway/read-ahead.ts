@@ -7,6 +7,7 @@ import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import type { FetchOutcome } from "../chunks/fetch-outcome.ts";
+import type { MissingCopy } from "../chunks/missing-copies.ts";
 import type { VolumeStats } from "../stats.ts";
 import type { MapCache } from "./map-cache.ts";
 import type { PrefetchedChunk, ReadAheadBudget } from "./read-ahead-budget.ts";
@@ -25,6 +26,7 @@ export interface ReadSide {
   readonly readAheadBudget: ReadAheadBudget;
   readonly stats: VolumeStats;
   nowMs(): number;
+  healMissing(grain: number, missing: readonly MissingCopy[]): void;
 }
 
 /** A chunk that is prefetched for a sequential stream. */
@@ -94,7 +96,7 @@ export class ReadAhead {
         const isWhole = extent.sectorCount === extent.chunkSectors;
         if (!isWhole || chunks.has(plainKeyOf(extent))) continue;
         // Stop once the read-ahead budget is full: later chunks are even less urgent.
-        if (!this.#prefetch(extent)) return;
+        if (!this.#prefetch(grain, extent)) return;
       }
     }
   }
@@ -106,7 +108,7 @@ export class ReadAhead {
   }
 
   /** Prefetches a chunk. Returns false if the budget is full. */
-  #prefetch(extent: Extent): boolean {
+  #prefetch(grain: number, extent: Extent): boolean {
     const { reader, readAheadBudget, stats } = this.#attached;
     const name = keyName(plainKeyOf(extent));
     if (this.#chunks.get(name) !== undefined || reader.isSearching(extent)) return true;
@@ -121,7 +123,11 @@ export class ReadAhead {
     this.#chunks.add(ahead);
     this.#bytes += lengthBytes;
     stats.aheadBytes += lengthBytes;
-    reader.fetch(extent, (outcome) => this.#fetched(ahead, outcome), true);
+    const done = (outcome: FetchOutcome) => {
+      if (outcome.ok && outcome.missing) this.#attached.healMissing(grain, outcome.missing);
+      this.#fetched(ahead, outcome);
+    };
+    reader.fetch(extent, done, true);
     return true;
   }
 

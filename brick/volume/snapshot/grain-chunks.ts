@@ -5,6 +5,7 @@ import { giveBack, isLent } from "../../memory/lent-memory.ts";
 import { grainBytes, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import { type FetchOutcome, lossName } from "../chunks/fetch-outcome.ts";
+import type { MissingCopy } from "../chunks/missing-copies.ts";
 import { assemble } from "../gateway/read-parts.ts";
 
 /** The most chunks of a grain that are held at a time. Each sector may lie in another large one. */
@@ -14,6 +15,7 @@ const batchExtentsMax = 16;
 interface BorrowedChunk {
   readonly ok: true;
   readonly bytes: Buffer;
+  readonly missing?: readonly MissingCopy[] | undefined;
   release(): void;
 }
 
@@ -26,7 +28,7 @@ interface MissingChunk {
 }
 
 export type GrainRead =
-  | { readonly ok: true; readonly bytes: Buffer }
+  | { readonly ok: true; readonly bytes: Buffer; readonly missing: readonly MissingCopy[] }
   | MissingChunk
   /** An extent overruns its chunk, or is encrypted with another key. */
   | { readonly ok: false; readonly fault: "malformed" };
@@ -54,13 +56,15 @@ export class GrainChunks {
     mayBeReleased = false,
   ): Promise<GrainRead> {
     const bytes = Buffer.alloc(grainBytes);
+    const missing: MissingCopy[] = [];
     for (let first = 0; first < extents.length; first += batchExtentsMax) {
       const batch = extents.slice(first, first + batchExtentsMax);
       const found = await Promise.all(batch.map((extent) => this.#borrow(extent, mayBeReleased)));
       const borrowed = found.filter((chunk) => chunk.ok);
       try {
-        const missing = found.find((chunk) => !chunk.ok);
-        if (missing !== undefined) return missing;
+        const failed = found.find((chunk) => !chunk.ok);
+        if (failed !== undefined) return failed;
+        missing.push(...borrowed.flatMap((chunk) => chunk.missing ?? []));
         const parts: Buffer[] = [];
         const { firstSector } = batch[0]!;
         const chunks = borrowed.map((chunk) => ({ bytes: chunk.bytes, fromBytes: 0 }));
@@ -72,7 +76,7 @@ export class GrainChunks {
         for (const chunk of borrowed) chunk.release();
       }
     }
-    return { ok: true, bytes };
+    return { ok: true, bytes, missing };
   }
 
   #borrow(extent: Extent, mayBeReleased: boolean): Promise<BorrowedChunk | MissingChunk> {
@@ -90,9 +94,9 @@ export class GrainChunks {
           resolve({ ...outcome, name: lossName(extent) });
           return;
         }
-        const { bytes, memory } = outcome;
+        const { bytes, memory, missing } = outcome;
         memory?.hold();
-        resolve({ ok: true, bytes, release: () => memory?.release() });
+        resolve({ ok: true, bytes, missing, release: () => memory?.release() });
       };
       this.#reader.fetch(extent, done, mayBeReleased);
     });

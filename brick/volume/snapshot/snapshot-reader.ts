@@ -19,6 +19,7 @@ import { grainBytes, sectorBytes } from "../../sizes.ts";
 import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import { lossName } from "../chunks/fetch-outcome.ts";
+import { healIfListed } from "../chunks/missing-copies.ts";
 import { GrainChunks, type GrainRead } from "./grain-chunks.ts";
 import { SnapshotFault } from "./snapshot-fault.ts";
 import { type GrainRange, type Pace, SnapshotMap } from "./snapshot-map.ts";
@@ -210,7 +211,7 @@ export class SnapshotReader implements SnapshotSource {
     cipher: VolumeCipher | null,
     onLost?: OnLost,
   ): Promise<Buffer> {
-    const { platform, options, hooks } = this.#deps.context;
+    const { platform, calls, options, hooks } = this.#deps.context;
     let deadlineMs = platform.clock.nowMs() + options.operationDeadlineMs;
     let lostName: string | null = null;
     const skipped = new Set<string>();
@@ -240,6 +241,10 @@ export class SnapshotReader implements SnapshotSource {
       const offsetBytes = grain * grainBytes + firstSector * sectorBytes;
       hooks.chunkLost?.(key);
       onLost!(grain, [offsetBytes, offsetBytes + sectorCount * sectorBytes]);
+    }
+    if (read.missing.length > 0) {
+      const now = await this.#map.extents({ firstGrain: grain, grainCount: 1 });
+      healIfListed(calls, read.missing, now.get(grain) ?? []);
     }
     return read.bytes;
   }
