@@ -19,8 +19,9 @@ export function shortOfCopies(cluster: SimCluster): string | null {
 /**
  * Describes the first under-replicated extent in the shards that have a primary. Each extent must
  * have as many copies as its volume requires, on as many machines as have space, and at least on
- * `machinesMin`. A coded one must have all its fragments, and survive the loss of any machine.
- * With `copiesMade`, a volume that is getting more copies needs only those that it had.
+ * `machinesMin`. A coded one must have all its fragments, and survive the loss of any machine if
+ * there are enough of them. With `copiesMade`, a volume that is getting more copies needs only
+ * those that it had.
  */
 export function lackOfCopies(
   cluster: SimCluster,
@@ -62,17 +63,31 @@ function firstShort(cluster: SimCluster, machinesMin: number, goal: CopyGoal): s
       const good = partsOf(extent).flatMap((part) =>
         part.holders.filter((brick) => nodes.get(brick)?.store.chunks.has(part.key)),
       );
+      const width = (dataFragments ?? 1) + wanted - 1;
+      const isApart = machinesCarry(cluster, width, wanted - 1);
       const isWhole =
         dataFragments === undefined
           ? good.length >= wanted && machines.count(good) >= apart
-          : new Set(good).size >= dataFragments + wanted - 1 &&
-            machines.groups(good).every(({ length }) => good.length - length >= dataFragments);
+          : new Set(good).size >= width &&
+            (!isApart ||
+              machines.groups(good).every(({ length }) => good.length - length >= dataFragments));
       if (isWhole || wanted === 0) continue;
       const what = `${key.toString("hex", 0, 6)} of branch ${branch} grain ${grain}`;
-      return `${what}, shard ${replica.shard}: named on ${holders}, and there on ${good}`;
+      const needs =
+        dataFragments === undefined
+          ? `${wanted} copies on ${apart} machines`
+          : `${width} fragments of code ${dataFragments}+${wanted - 1}, on ${isApart ? "enough machines to lose one" : "any machines"}`;
+      const there = good.map((brick) => `${brick} (${machines.of(brick)})`);
+      return `${what}, shard ${replica.shard}: needs ${needs}, is named on ${holders}, and there on ${there}`;
     }
   }
   return null;
+}
+
+/** Whether the machines can take `width` fragments, with no more than `parity` on any of them. */
+function machinesCarry({ machines, bricks }: SimCluster, width: number, parity: number): boolean {
+  const taken = machines.groups(bricks).map(({ length }) => Math.min(length, parity));
+  return taken.reduce((sum, count) => sum + count, 0) >= width;
 }
 
 /** Every map record, as the running primaries have it. */

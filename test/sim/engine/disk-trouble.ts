@@ -24,6 +24,7 @@ const strayMsMax = 10_000;
 const placeBytes = 4096;
 const indexFolder = "index";
 const rottenStartsMax = 3;
+const lostFileStartsMax = 5;
 /** The share of index corruptions that target records which the brick reads when it starts. */
 const rottenAtStartShare = 0.5;
 /** The longest wait after a checkpoint for writes to make some index records outdated. */
@@ -49,12 +50,14 @@ export interface DiskCounts {
   misdirected: number;
   /** Damaged entries of the key-value index. */
   rotten: number;
+  /** Files of slots that were deleted or cut short. */
+  lostFiles: number;
 }
 
 /** Total number of times that stored data was damaged. */
 export function damageCount(counts: DiskCounts): number {
-  const { flips, unreadable, lostWrites, misdirected, rotten } = counts;
-  return flips + unreadable + lostWrites + misdirected + rotten;
+  const { flips, unreadable, lostWrites, misdirected, rotten, lostFiles } = counts;
+  return flips + unreadable + lostWrites + misdirected + rotten + lostFiles;
 }
 
 /** Disk faults: failing disks, which must stop the brick, slow disks, and damaged data. */
@@ -67,12 +70,14 @@ export class DiskTrouble {
     lostWrites: 0,
     misdirected: 0,
     rotten: 0,
+    lostFiles: 0,
   };
   readonly #scene: Scene;
   readonly #dials: FaultDials;
   readonly #atlas: FaultAtlas;
-  /** Bricks whose stored data was lost or damaged. */
+  /** Bricks that may have wrong bytes, which only a read can find. */
   readonly #harmed = new Set<BrickNumber>();
+  readonly #withLostFiles = new Set<BrickNumber>();
   readonly #giveUp: (prng: Prng, brick: BrickNumber) => Promise<void>;
 
   #inFlight = 0;
@@ -182,7 +187,7 @@ export class DiskTrouble {
     const shape = prng.unit();
     if (shape < 0.2) await this.#loseWrites(prng, brick);
     else if (shape < 0.35) await this.#rotIndex(prng, brick);
-    else {
+    else if (shape >= 0.5 || !(await this.#loseFiles(prng, brick))) {
       for (let strikes = prng.between(1, strikesMax); strikes > 0; strikes -= 1) {
         this.#strike(prng, brick);
       }
@@ -191,7 +196,41 @@ export class DiskTrouble {
 
   /** Whether the brick may lack data that its disk had confirmed. */
   isHarmed(brick: BrickNumber): boolean {
+    return this.#harmed.has(brick) || this.#withLostFiles.has(brick);
+  }
+
+  mayHaveRot(brick: BrickNumber): boolean {
     return this.#harmed.has(brick);
+  }
+
+  /** Deletes or cuts files of slots, under the running brick or not. False if it has none. */
+  async #loseFiles(prng: Prng, brick: BrickNumber): Promise<boolean> {
+    const { cluster } = this.#scene;
+    const machine = cluster.world.machine(brick);
+    const { disk } = machine;
+    const paths = disk.paths().filter((path) => path.startsWith("log/slots-"));
+    if (paths.length === 0) return false;
+    if (prng.chance(0.5)) this.#checkpoint(brick);
+    if (prng.chance(0.5)) machine.crash();
+    this.#withLostFiles.add(brick);
+    const first = prng.pick(paths);
+    for (const path of paths.filter((other) => other === first || prng.chance(0.3))) {
+      const sizeBytes = disk.file(path)?.sizeBytes;
+      if (sizeBytes === undefined) continue;
+      this.counts.lostFiles += 1;
+      if (prng.chance(0.5)) disk.loseFile(path);
+      else {
+        disk.cutFile(path, prng.between(0, sizeBytes));
+        // A write to the last slot gives the file its length back, with zeros in between.
+        if (machine.running) this.#harmed.add(brick);
+      }
+    }
+    // A write to a file that is gone stops the brick, and its supervisor starts it again.
+    for (let starts = 0; starts < lostFileStartsMax; starts += 1) {
+      cluster.start(brick);
+      await pause(this.#scene, orderMs);
+    }
+    return true;
   }
 
   /**

@@ -22,6 +22,7 @@ import {
 import { type FaultCounts, FaultInjector } from "./fault-plan.ts";
 import { type GcReport, GcWatch } from "./gc-watch.ts";
 import { Histories } from "./histories.ts";
+import { ListedCopies } from "./listed-copies.ts";
 import { machinesOf } from "./machines.ts";
 import { fullBrickBytes, isFullRun, Occupancy, type OccupancyCounts } from "./occupancy.ts";
 import { OlderCopies } from "./older-copies.ts";
@@ -124,6 +125,8 @@ const chainFirstSector = 24_000;
 const counting = 3;
 /** All data must be fully replicated within this time after the last fault. */
 const copiesMsMax = 900_000;
+/** That wait ends sooner if the same thing is missing for this long, and nothing is copied. */
+const stalledMsMax = 3 * fullAfterMs;
 /** Time in which a drain or the removal of a lost brick must complete. */
 const endedMsMax = 600_000;
 
@@ -168,6 +171,7 @@ class Run {
   readonly #sceneFaults: ClientCounts["faults"] = {};
   readonly #gc: GcWatch | null;
   readonly #status: StatusWatch;
+  readonly #listed: ListedCopies;
   #violation: string | null = null;
   #working = true;
   #active = 0;
@@ -225,7 +229,9 @@ class Run {
     this.#misfortune = new FaultInjector(this.#cluster, faults, this.#dials, this.#convergence);
     const scene = this.#makeScene();
     this.#scene = scene;
-    this.#status = new StatusWatch(scene, new Prng(seed + 0.4375 * 2 ** 32));
+    const mayHaveRot = (brick: BrickNumber) => this.#disks.mayHaveRot(brick);
+    this.#status = new StatusWatch(scene, new Prng(seed + 0.4375 * 2 ** 32), mayHaveRot);
+    this.#listed = new ListedCopies(this.#cluster, mayHaveRot);
     this.#counters = new Counters(scene, volumeName, counterFirst);
     const source = { volumeName, sectors: workingSetSectors };
     this.#copier = new Copier(scene, this.#histories, source, copyAreas);
@@ -532,14 +538,18 @@ class Run {
     const { world } = this.#cluster;
     const endMs = world.clock.nowMs + copiesMsMax;
     const helpMs = world.clock.nowMs + fullAfterMs;
+    let last = { progress: "", atMs: 0 };
     for (;;) {
       const { machines, bricks } = this.#cluster;
       const short =
         shortOfCopies(this.#cluster) ??
         missingOnPin(this.#cluster) ??
+        this.#listed.first() ??
         machines.weakness(this.#cluster.anyNode()!.control.state(), bricks);
       if (short === null) return;
-      if (world.clock.nowMs >= endMs) {
+      const progress = `${short} ${this.#cluster.copiedBytes} ${this.#cluster.fetchedBytes}`;
+      if (progress !== last.progress) last = { progress, atMs: world.clock.nowMs };
+      if (world.clock.nowMs >= Math.min(endMs, last.atMs + stalledMsMax)) {
         this.#violation ??= `too few copies at the end: ${short}`;
         return;
       }

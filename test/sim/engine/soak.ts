@@ -5,7 +5,14 @@ import { damageCount } from "./disk-trouble.ts";
 import { type PartitionKind, partitionKinds } from "./partitions.ts";
 import type { SimulationReport } from "./simulate.ts";
 
-const corruptionKinds = ["flips", "unreadable", "lostWrites", "misdirected", "rotten"] as const;
+const corruptionKinds = [
+  "flips",
+  "unreadable",
+  "lostWrites",
+  "misdirected",
+  "rotten",
+  "lostFiles",
+] as const;
 type CorruptionKind = (typeof corruptionKinds)[number];
 
 /** Totals of many runs. */
@@ -49,7 +56,14 @@ export function noRuns(): SoakSum {
     freezes: 0,
     diskFailures: 0,
     corruptions: 0,
-    corruptionsByKind: { flips: 0, unreadable: 0, lostWrites: 0, misdirected: 0, rotten: 0 },
+    corruptionsByKind: {
+      flips: 0,
+      unreadable: 0,
+      lostWrites: 0,
+      misdirected: 0,
+      rotten: 0,
+      lostFiles: 0,
+    },
     losses: 0,
     operations: 0,
     unreachedTraces: Object.keys(traceMeanings),
@@ -132,8 +146,8 @@ export function runLine(run: SoakRun, report: SimulationReport): string {
 }
 
 function corruptionText(sum: SoakSum): string {
-  const { flips, unreadable, lostWrites, misdirected, rotten } = sum.corruptionsByKind;
-  return `${flips} bit flips, ${unreadable} unreadable, ${lostWrites} lost and ${misdirected} misdirected writes, ${rotten} in the index`;
+  const { flips, unreadable, lostWrites, misdirected, rotten, lostFiles } = sum.corruptionsByKind;
+  return `${flips} bit flips, ${unreadable} unreadable, ${lostWrites} lost and ${misdirected} misdirected writes, ${rotten} in the index, ${lostFiles} lost files`;
 }
 
 function partitionText(sum: SoakSum): string {

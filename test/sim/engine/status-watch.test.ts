@@ -1,23 +1,24 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { segmentPath } from "../../../brick/log/segment-files.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
-import { copiesOf } from "../testing/replication.ts";
+import { copiesOf, keyOf } from "../testing/replication.ts";
 import { problemsAt, untilProblems } from "../testing/status.ts";
 import { StatusWatch } from "./status-watch.ts";
 
 /** Checks status under long-lasting faults, which random runs rarely produce. */
 
-/** Checks status for 45 s, and fails unless a fault lasted long enough to require a report. */
-async function watch(cluster: SimCluster): Promise<void> {
+/** Checks status for a while, and fails unless a fault lasted long enough to require a report. */
+async function watch(cluster: SimCluster, forMs = 45_000): Promise<void> {
   const violations: string[] = [];
   const violation = (what: string) => void violations.push(what);
   const rest = { working: () => true, calm: () => false, fault: () => {} };
   const status = new StatusWatch({ cluster, violation, ...rest }, new Prng(1));
   status.begin(volumeName, 4096);
-  await cluster.run(45_000);
+  await cluster.run(forMs);
   status.end();
   assert.deepEqual(violations.slice(0, 1), []);
   assert.ok(status.counts.judged > 0);
@@ -37,6 +38,20 @@ async function begin(copies = 2) {
 function dropRaftMessagesTo(cluster: SimCluster, brick: number): void {
   cluster.world.network.filter = (_from, to, { type }) => to !== brick || type !== messageType.raft;
 }
+
+test("the watch finds a listed copy that the index has, and the disk does not", async () => {
+  const { cluster, gateway } = await begin();
+  cluster.node(gateway).store.upkeep.scrubStep = () => new Promise(() => {});
+  await cluster.run(2000);
+  const { segment, offsetBytes } = cluster
+    .node(gateway)
+    .store.chunks.locate(keyOf("data", grainBytes))!;
+  cluster.world
+    .machine(gateway)
+    .disk.file(segmentPath(segment, true))!
+    .flipBit(8 * offsetBytes);
+  await assert.rejects(watch(cluster, 8000), /says OK, but .* its file has other bytes/);
+});
 
 test("status is not OK while a link is broken", async () => {
   const { cluster, gateway, other } = await begin();

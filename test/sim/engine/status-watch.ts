@@ -5,11 +5,12 @@ import { isComplete } from "../../../brick/map/replica/replica.ts";
 import { type Extent, hasChunk } from "../../../brick/map/table/grain.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
 import { linkReportMsMax } from "../../../brick/rpc/relay.ts";
-import { sectorBytes } from "../../../brick/sizes.ts";
+import { type BrickNumber, sectorBytes } from "../../../brick/sizes.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
+import { ListedCopies } from "./listed-copies.ts";
 import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.ts";
 
 /**
@@ -21,13 +22,18 @@ import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.
  * until the reply. If data was unreadable, the status must not call it safe either. The simulator
  * never destroys a last copy, so the status must never report lost data.
  *
- * Corruption that no read has found yet is not treated as a breach.
+ * Every copy that the map lists must be on its brick's disk. Injected corruption that no read has
+ * found yet is not treated as a breach.
  */
 
 /** How long status may take to report each kind of breach. */
 const detectionMs = {
   /** Some chunk is on fewer running bricks than its volume requires. */
   copies: 3000,
+  /** The map lists a copy that is not on the disk of a running brick. */
+  listed: 5000,
+  /** The same, in a file that was cut short. A brick measures only a few files each second. */
+  cutOff: 45_000,
   /** Some chunk is on no running brick, or no running brick has all of some shard. */
   unreadable: 3000,
   /** Some shard has fewer complete replicas on running bricks than it should. */
@@ -58,13 +64,15 @@ export class StatusWatch {
   readonly counts: StatusCounts = { answers: 0, judged: 0 };
   readonly #scene: Scene;
   readonly #prng: Prng;
+  readonly #listed: ListedCopies;
   /** The guarantees that are breached now, each with its start time, keyed by a stable name. */
   #open = new Map<string, Breach & { readonly sinceMs: number }>();
   /** The portal whose latest write is pending or has failed. */
   #refusing: Pick<Place, "brick"> | null = null;
   #isOver = false;
 
-  constructor(scene: Scene, prng: Prng) {
+  constructor(scene: Scene, prng: Prng, mayHaveRot?: (brick: BrickNumber) => boolean) {
+    this.#listed = new ListedCopies(scene.cluster, mayHaveRot);
     this.#scene = scene;
     this.#prng = prng;
   }
@@ -97,7 +105,7 @@ export class StatusWatch {
   #updateBreaches(): void {
     const { cluster } = this.#scene;
     const { nowMs } = cluster.world.clock;
-    const found = new Map([...mapBreaches(cluster), ...linkBreaches(cluster)]);
+    const found = new Map([...mapBreaches(cluster, this.#listed), ...linkBreaches(cluster)]);
     const brick = this.#refusing?.brick;
     if (brick !== undefined && cluster.nodes.has(brick)) {
       found.set(`writes ${brick}`, { kind: "writes", what: `brick ${brick} carries out no write` });
@@ -152,7 +160,7 @@ export class StatusWatch {
 }
 
 /** Finds shards and chunks that are under-replicated or unreadable on the running bricks. */
-function mapBreaches(cluster: SimCluster): Map<string, Breach> {
+function mapBreaches(cluster: SimCluster, listed: ListedCopies): Map<string, Breach> {
   const found = new Map<string, Breach>();
   const state = cluster.anyNode()?.control.state();
   if (state === undefined) return found;
@@ -193,6 +201,8 @@ function mapBreaches(cluster: SimCluster): Map<string, Breach> {
         cluster.options.copies,
       );
       for (const extent of value.extents.filter(hasChunk)) {
+        for (const { name, isCutOff, what } of wanted > 0 ? listed.of(entry, extent) : [])
+          note(name, isCutOff ? "cutOff" : "listed", what);
         const { key } = extent;
         const copies = copiesOn(running, extent);
         if (copies >= wanted) continue;
