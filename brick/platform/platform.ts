@@ -2,6 +2,7 @@ import type { BrickNumber } from "../sizes.ts";
 import type { LocalMessage } from "./codec.ts";
 import type { Log } from "./log-levels.ts";
 import type { Prng } from "./prng.ts";
+import { isShortage, type Shortage } from "./shortages.ts";
 import type { Trace } from "./traces.ts";
 
 /**
@@ -54,17 +55,30 @@ export class DiskError extends Error {
   }
 }
 
-const noSpaceCodes: ReadonlySet<string> = new Set(["ENOSPC", "EDQUOT"]);
+export type NoSpaceError = DiskError & { readonly code: Shortage };
 
-/** The file system or a quota is full. The same call may succeed once space is free. */
-export function isNoSpace(error: unknown): boolean {
-  return error instanceof DiskError && noSpaceCodes.has(error.code);
+/**
+ * Bytes, inodes or a quota have run out. Any change can meet that, and may succeed later. After a
+ * flush has met it, all that the flush was to cover must be written again.
+ */
+export function isNoSpace(error: unknown): error is NoSpaceError {
+  return error instanceof DiskError && isShortage(error.code);
+}
+
+/** Repeats a change until it finds space. The change must write anew all that it flushes. */
+export type WithSpace = <T>(change: () => Promise<T>) => Promise<T>;
+
+export interface SpaceNeed {
+  readonly bytes: number;
+  readonly files: number;
 }
 
 /** One brick's data directory. Paths are relative to it, with "/" between parts. */
 export interface Disk {
   /** How many files the log may keep open, if the process's limit is known. */
   readonly keptFilesMax?: number | undefined;
+  /** True if neither `allocate` nor zeros take space, and each overwrite needs some, as on ZFS. */
+  readonly reservesNothing?: boolean;
   /** The directory that contains the index, if that is kept apart from the log (`--index`). */
   readonly indexDisk?: Disk | undefined;
   /**
@@ -80,8 +94,10 @@ export interface Disk {
   rename(from: string, to: string): Promise<void>;
   /** Makes creations, renames and removals in the folder durable. */
   syncFolder(folder: string): Promise<void>;
-  /** Bytes that may still be written in the data directory's file system. */
+  /** Bytes that the file system shows as free. Rejects with ESTALE once it is unmounted. */
   freeBytes(): Promise<number>;
+  /** Rejects if a quota or a lack of inodes would refuse this. `freeBytes` shows neither. */
+  checkLimits?(need: SpaceNeed): Promise<void>;
   /** Opens the ordered key-value store kept in this folder. */
   openKv(folder: string): Promise<Kv>;
 }

@@ -11,6 +11,7 @@ import {
 import { open, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { ClusterSecrets, clusterSecretBytes } from "../../brick/crypt/cluster-secrets.ts";
+import { holdFolder } from "../../brick/platform/linux/held-folder-io.ts";
 import { readPlainFile } from "../../brick/platform/linux/plain-file-io.ts";
 
 /** The file with the cluster secret: 64 hex digits that only its owner can read. */
@@ -48,8 +49,9 @@ export function writePrivateFile(path: string, text: string): void {
 }
 
 /** The secrets of the brick in this folder. `secret` is the one that its file has now. */
-export function openSecrets(folder: string, secret: Buffer): ClusterSecrets {
-  const held = { secret, nextSecret: readSecret(folder, fileNames.nextSecret) };
+export function openSecrets(given: string, secret: Buffer): ClusterSecrets {
+  const held = { secret, nextSecret: readSecret(given, fileNames.nextSecret) };
+  const folder = holdFolder(given).path;
   return new ClusterSecrets(held, async (which, changed) => {
     const path = join(folder, fileNames[which]);
     const draft = join(folder, `${secretFileName}.new`);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from "node:fs/promises";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
@@ -70,6 +70,25 @@ test("real: platform.crash ends the process at once, and what it wrote is still 
   await assert.rejects((await openRealDisk(folder)).openKv("kv"), DiskError);
   await kv.close();
   await rm(folder, { recursive: true });
+});
+
+test("real: a disk writes only to its own folder, and says when its path leads elsewhere", async (t) => {
+  const parent = await mkdtemp(path.join(tmpdir(), "endisk-moved-"));
+  t.after(() => rm(parent, { recursive: true }));
+  const [given, moved] = [path.join(parent, "given"), path.join(parent, "moved")];
+  const disk = await openRealDisk(given);
+  const kv = await disk.openKv("index");
+  await rename(given, moved);
+  await assert.rejects(disk.freeBytes(), { code: "ESTALE" });
+  await mkdir(given);
+  await assert.rejects(disk.freeBytes(), { code: "ESTALE" });
+  await (await disk.open("log/a", { create: true })).close();
+  await disk.rename("log/a", "keys/b");
+  await kv.reopen();
+  await kv.close();
+  assert.deepEqual(await readdir(given), []);
+  assert.deepEqual(await readdir(moved), ["index", "keys", "log"]);
+  await assert.rejects(disk.open("log/a"), { code: "ENOENT", message: /open 'log\/a'$/ });
 });
 
 test("real: batches written by the worker thread do not leak memory", async (t) => {

@@ -1,9 +1,9 @@
+import { errorCodeOf } from "../../platform/linux/error-code-io.ts";
+import { isShortage, shortages } from "../../platform/shortages.ts";
 import { StoreError, type StoreFault } from "./backup-store.ts";
 
 /** Maps system error codes to a store fault and advice for the user. */
 const faults: Readonly<Record<string, readonly [StoreFault, string]>> = {
-  ENOSPC: ["full", "its file system is full: free some space"],
-  EDQUOT: ["full", "the disk quota is used up: free some space, or raise the quota"],
   EACCES: ["denied", "permission denied: change the owner or mode of the folder"],
   EPERM: ["denied", "permission denied: change the owner or mode of the folder"],
   EROFS: [
@@ -21,8 +21,13 @@ const faults: Readonly<Record<string, readonly [StoreFault, string]>> = {
 /** Turns the system's error into a StoreError that names the path. */
 export function folderFault(path: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
-  const code = codeOf(cause);
-  const [fault, text] = faults[code] ?? ["unreachable", String((cause as Error).message)];
+  const code = errorCodeOf(cause, path);
+  const [fault, text] = isShortage(code)
+    ? ([
+        "full",
+        `its file system is full${shortages[code].cause}: ${shortages[code].advice}`,
+      ] as const)
+    : (faults[code] ?? ["unreachable", String((cause as Error).message)]);
   return new StoreError(fault, `${path}: ${text}${code && ` (${code})`}`, { cause });
 }
 

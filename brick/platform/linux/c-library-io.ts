@@ -2,6 +2,7 @@ import { getSystemErrorMessage, getSystemErrorName } from "node:util";
 import koffi from "koffi";
 import { DiskError, isNoSpace } from "../platform.ts";
 import { cFunction } from "./c-function.ts";
+import { errorCodeOf } from "./error-code-io.ts";
 
 /**
  * C library functions that Node does not offer. glibc has all of them. Callers can do without those
@@ -17,6 +18,7 @@ const getrusage = cFunction("int getrusage(int who, void *usage)");
 const accept4 = cFunction("int accept4(int listener, void *address, void *length, int flags)");
 const preadv2 = cFunction("long preadv2(int file, void *parts, int count, long at, int flags)");
 const fadvise = cFunction("int posix_fadvise(int file, long offset, long length, int advice)");
+const ioctl = cFunction("int ioctl(int file, unsigned long request, void *argument)");
 
 /** Operations of flock(2) with LOCK_NB; the numbers are the same on all systems. */
 const lockOperation = { shared: 1 | 4, exclusive: 2 | 4 } as const;
@@ -35,7 +37,7 @@ export function reserveFileSpace(
     fallocate.async(fd, 0, offsetBytes, lengthBytes, (fault: Error | null, result: number) => {
       if (fault !== null) return reject(fault);
       if (result === 0) return resolve(true);
-      const code = getSystemErrorName(-koffi.errno());
+      const code = errorCodeOf(cError("fallocate", -koffi.errno()));
       const refused = new DiskError(code, `no ${lengthBytes} bytes at ${offsetBytes}: ${code}`);
       return isNoSpace(refused) ? reject(refused) : resolve(false);
     });
@@ -82,6 +84,20 @@ export function dropCache(fd: number): void {
   fadvise?.(fd, 0, 0, notNeeded);
 }
 
+/** Linux's FS_IOC_GETFLAGS, FS_IOC_SETFLAGS, FS_NOCOW_FL and FS_COMPR_FL. */
+const getFlags = 0x80086601;
+const setFlags = 0x40086602;
+const noCopyOnWrite = 0x00800000;
+const compressed = 0x4;
+
+/** Like `chattr -c +C` on an open folder, whose new files inherit that. A refusal is ignored. */
+export function disableCopyOnWrite(fd: number): void {
+  const flags = new Int32Array(2);
+  if (ioctl?.(fd, getFlags, flags) !== 0 || (flags[0]! & noCopyOnWrite) !== 0) return;
+  flags[0] = (flags[0]! | noCopyOnWrite) & ~compressed;
+  ioctl(fd, setFlags, flags);
+}
+
 /** The address of the first byte. It stays valid as long as the memory is referenced. */
 export function addressOf(bytes: ArrayBufferView): bigint {
   return koffi.address(bytes);
@@ -91,7 +107,7 @@ export function addressOf(bytes: ArrayBufferView): bigint {
 export function cError(call: string, negatedErrno: number): NodeJS.ErrnoException {
   const code = getSystemErrorName(negatedErrno);
   const error = new Error(`${code}: ${getSystemErrorMessage(negatedErrno)}, ${call}`);
-  return Object.assign(error, { code });
+  return Object.assign(error, { code, errno: negatedErrno });
 }
 
 /** Linux's SEEK_DATA. */

@@ -1,4 +1,5 @@
 import { DiskError } from "../platform.ts";
+import { errorCodeOf } from "./error-code-io.ts";
 
 /** Turns callbacks of node:fs into promises that reject with DiskError. */
 
@@ -11,5 +12,12 @@ export function call<T = void>(act: (done: Done<T>) => void): Promise<T> {
 }
 
 export function toDiskError(error: NodeJS.ErrnoException): DiskError {
-  return new DiskError(error.code ?? "EIO", error.message);
+  const code = errorCodeOf(error) || "EIO";
+  const message = error.message.replaceAll(error.code ?? code, code);
+  return new DiskError(code, withoutHeldFolder(message));
+}
+
+/** Makes the paths in a message relative, where they lead through held-folder-io.ts. */
+export function withoutHeldFolder(message: string): string {
+  return message.replaceAll(/\/proc\/\d+\/fd\/\d+\//g, "");
 }

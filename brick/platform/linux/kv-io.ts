@@ -5,8 +5,10 @@ import { type MemoryParts, memoryPartsDefault } from "../../memory/memory-budget
 import { KiB } from "../../sizes.ts";
 import { decodeBatch } from "../kv-batch.ts";
 import { DiskError, isNoSpace, type Kv } from "../platform.ts";
+import { shortageInText } from "../shortages.ts";
 import { BlockingPace } from "./blocking-pace.ts";
 import { threadSleepCount } from "./c-library-io.ts";
+import { withoutHeldFolder } from "./disk-call.ts";
 import { type KvBackground, KvOnMainThread, KvThread } from "./kv-background-io.ts";
 import { type KvReopening, reopenFailed, reopenWaits } from "./kv-reopening.ts";
 import {
@@ -275,6 +277,6 @@ function promised(act: (done: (error: Error | null) => void) => void): Promise<v
 
 function toDiskError(error: unknown): DiskError {
   const message = error instanceof Error ? error.message : String(error);
-  const isFull = /no space|quota exceeded/i.test(message);
-  return new DiskError(isFull ? "ENOSPC" : "EIO", `key-value store: ${message}`);
+  const code = shortageInText(message) ?? "EIO";
+  return new DiskError(code, `key-value store: ${withoutHeldFolder(message)}`);
 }

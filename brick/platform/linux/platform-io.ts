@@ -10,14 +10,17 @@ import {
   type Disk,
   DiskError,
   type DiskFile,
+  isNoSpace,
   type Network,
   type Platform,
 } from "../platform.ts";
 import { Prng } from "../prng.ts";
 import { fieldsText } from "../trace-ring.ts";
-import { disableReadAhead, readCached, reserveFileSpace } from "./c-library-io.ts";
+import { disableReadAhead, dropCache, readCached, reserveFileSpace } from "./c-library-io.ts";
 import { CacheProbes } from "./cache-probes.ts";
 import { call, toDiskError } from "./disk-call.ts";
+import { checkLimits, preferWritesInPlace, statFileSystem } from "./file-system-io.ts";
+import { holdFolder } from "./held-folder-io.ts";
 import { type KvMemory, openRealKv } from "./kv-io.ts";
 import { type ReadDone, ReadRing } from "./read-ring-io.ts";
 import { UncachedFile } from "./uncached-file.ts";
@@ -99,14 +102,15 @@ export async function openRealDisk(
   dataFolder: string,
   options: Pick<RealPlatformOptions, "memory" | "keptFilesMax"> = {},
 ): Promise<Disk> {
-  const root = path.resolve(dataFolder);
-  await makeFolder(root);
+  await makeFolder(path.resolve(dataFolder));
+  const { path: root, requireInPlace } = holdFolder(dataFolder);
   const at = (relative: string) => {
     const full = path.resolve(root, relative);
     assert(full === root || full.startsWith(`${root}${path.sep}`), `${relative} leads outside`);
     return full;
   };
   return {
+    ...(await preferWritesInPlace(root)),
     keptFilesMax: options.keptFilesMax,
     open: async (relative, { create = false, uncached = false, synced = true } = {}) => {
       const full = at(relative);
@@ -143,9 +147,11 @@ export async function openRealDisk(
     },
     syncFolder: (folder) => syncFolder(at(folder)),
     freeBytes: async () => {
-      const stats = await call<fs.StatsFs>((done) => fs.statfs(root, done));
-      return stats.bavail * stats.bsize;
+      await requireInPlace();
+      const { bavail, bsize } = await statFileSystem(root);
+      return bavail * bsize;
     },
+    checkLimits: (need) => checkLimits(root, need),
     openKv: async (folder) => {
       await makeFolder(at(folder));
       return openRealKv(at(folder), options.memory);
@@ -231,7 +237,7 @@ class RealFile implements DiskFile {
     return new Promise((resolve, reject) => {
       const more = () => {
         fs.writev(this.#fd, left as Buffer[], at, (error, count) => {
-          if (error) return reject(toDiskError(error));
+          if (error) return reject(this.#forgetFailed(toDiskError(error)));
           at += count;
           if (at === endBytes) return resolve();
           left = without(left, count);
@@ -246,7 +252,16 @@ class RealFile implements DiskFile {
     this.#check();
     if (!this.#unsynced) return Promise.resolve();
     this.#unsynced = false;
-    return call((done) => fs.fdatasync(this.#fd, done));
+    return call((done) => fs.fdatasync(this.#fd, done)).catch((error: DiskError) => {
+      throw this.#forgetFailed(error);
+    });
+  }
+
+  /** Linux keeps pages that it could not write as clean ones, which a start would trust. */
+  #forgetFailed(error: DiskError): DiskError {
+    this.#unsynced = true;
+    if (this.#open) dropCache(this.#fd);
+    return error;
   }
 
   async sizeBytes(): Promise<number> {
@@ -292,21 +307,33 @@ function without(buffers: readonly Buffer[], count: number): readonly Buffer[] {
   return [];
 }
 
-/** Makes the folder and its parents durably: a lost folder loses every file in it. */
+/**
+ * Makes the folder and its parents durably: a lost folder loses every file in it. The recursive
+ * mkdir of Node.js would report a full quota as ENOENT.
+ */
 async function makeFolder(folder: string): Promise<void> {
-  const options = { recursive: true, mode: folderMode } as const;
-  const first = await call<string | undefined>((done) => fs.mkdir(folder, options, done));
-  if (first === undefined) return;
-  for (let made = folder; ; made = path.dirname(made)) {
-    await syncFolder(path.dirname(made));
-    if (made === first || made === path.dirname(made)) return;
+  const make = () => call((done) => fs.mkdir(folder, folderMode, done));
+  try {
+    await make().catch(async (error: DiskError) => {
+      if (error.code !== "ENOENT") throw error;
+      await makeFolder(path.dirname(folder));
+      await make();
+    });
+  } catch (error) {
+    if ((error as DiskError).code === "EEXIST") return;
+    throw error;
   }
+  await syncFolder(path.dirname(folder));
 }
 
 async function syncFolder(folder: string): Promise<void> {
   const fd = await call<number>((done) => fs.open(folder, "r", done));
   try {
     await call((done) => fs.fsync(fd, done));
+  } catch (error) {
+    // Callers retry what found no space. They cannot write a folder anew, only flush it again.
+    if (!isNoSpace(error)) throw error;
+    throw new DiskError("ENOTRECOVERABLE", `a flush failed: ${(error as Error).message}`);
   } finally {
     await call((done) => fs.close(fd, done));
   }

@@ -8,6 +8,7 @@ import {
   isNoSpace,
   type Platform,
 } from "../../platform/platform.ts";
+import { type Shortage, shortages } from "../../platform/shortages.ts";
 import { MiB } from "../../sizes.ts";
 
 /** A file of zeros that holds disk space for the next startup. It is never read. */
@@ -19,6 +20,8 @@ const indexLogPattern = /\.log$/;
 const indexStartBytes = 3 * MiB;
 /** Other files that a start creates: Raft's log, and the first zeros of the brick's log. */
 const otherStartBytes = 5 * MiB;
+/** The files that opening the index creates before it deletes any. */
+const indexStartFiles = 6;
 /** The largest size of the reserve file. It exceeds what an index may have to flush at startup. */
 const startupReserveBytesMax = 128 * MiB;
 /** Space left free when refilling the reserve soon after startup, while other files still grow. */
@@ -179,4 +182,14 @@ export class StartupReserve {
       if (!isAbsent && !isNoSpace(error)) throw error;
     }
   }
+}
+
+/** What a start lacks. It follows the word "full". */
+export function lackText(code: Shortage, freeBytes: number, neededBytes: number): string {
+  const [free, needed] = [freeBytes, neededBytes].map(sizeText);
+  const { cause } = shortages[code];
+  if (code === "ENOINODE") return `${cause}: ${indexStartFiles} are needed`;
+  if (code === "EDQUOT") return `${cause}: ${needed} are needed`;
+  const refusal = freeBytes < neededBytes ? "" : ", but it refuses them";
+  return `: ${free} are free, ${needed} are needed${refusal}`;
 }

@@ -24,10 +24,7 @@ export async function bootstrap(options: BrickOptions): Promise<void> {
   requireOutsideImage(stateFolder());
   const known = readIdentity(folder);
   const record = known === null ? readRecord(folder) : null;
-  if (record !== null) {
-    const ifLost = `run \`endisk brick remove ${record.number} --lost\`, and let a new brick --join`;
-    throw missingBrick(folder, record, ifLost);
-  }
+  if (record !== null) throw missingBrick(folder, record);
   const identity = known ?? (await makeBrick(options, options.join));
   if (known === null && options.join === null) {
     options.log(`created a new cluster ${identity.clusterId} in ${folder}`, "info");

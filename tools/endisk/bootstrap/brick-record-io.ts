@@ -2,9 +2,10 @@ import fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { z } from "zod";
 import { parseVersioned, unreadableText, withVersion } from "../../../brick/format-versions.ts";
+import { nearestExisting } from "../../linux/disks-io.ts";
 import { syncFolder, writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
-import type { BrickIdentity } from "../data-folder/brick-identity-io.ts";
+import { type BrickIdentity, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { stateFolder } from "../data-folder/known-clusters-io.ts";
 
 /**
@@ -47,11 +48,32 @@ export function writeRecord(folder: string, { clusterId, number }: BrickIdentity
 
 /** Device numbers change at a reboot, so they are compared with each other, and never stored. */
 export function hasOwnDisk(folder: string): boolean {
-  return fs.statSync(folder).dev !== fs.statSync(stateFolder()).dev;
+  const deviceOf = (path: string) => fs.statSync(nearestExisting(resolve(path))).dev;
+  return deviceOf(folder) !== deviceOf(stateFolder());
+}
+
+/** Without --bootstrap, only a brick on its own disk has a record, and it runs without one too. */
+export function recordOwnDisk(folder: string): void {
+  try {
+    if (hasOwnDisk(folder)) writeRecord(folder, readIdentity(folder)!);
+  } catch {
+    return;
+  }
+}
+
+/** Throws if the folder, which has no brick, had one on a disk that is not mounted now. */
+export function refuseBareMountPoint(folder: string): void {
+  const record = readRecord(folder);
+  if (record === null || !record.hasOwnDisk || hasOwnDisk(folder)) return;
+  throw missingBrick(folder, record);
 }
 
 /** The refusal of an empty folder that had a brick. `ifLost` says how to replace that brick. */
-export function missingBrick(folder: string, record: BrickRecord, ifLost: string): BrickStartError {
+export function missingBrick(
+  folder: string,
+  record: BrickRecord,
+  ifLost = `run \`endisk brick remove ${record.number} --lost\`, and let a new brick --join`,
+): BrickStartError {
   const what = `${folder} had brick ${record.number} of cluster ${record.clusterId}, and now has none`;
   const anew = `to use the folder as if it were new, delete ${recordPath(folder)}`;
   return new BrickStartError(

@@ -1,5 +1,7 @@
 import { z } from "zod";
 import { UnknownVersionError } from "../../../brick/format-versions.ts";
+import { errorCodeOf } from "../../../brick/platform/linux/error-code-io.ts";
+import { shortages } from "../../../brick/platform/shortages.ts";
 import { SecretFileError } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { BrickStartError } from "./brick-options.ts";
@@ -81,8 +83,12 @@ const systemFaults: Readonly<Record<string, readonly [string, number]>> = {
     exitCode.usage,
   ],
   ELOOP: ["has a loop of symbolic links", exitCode.usage],
-  ENOSPC: ["is on a full file system: free some space and try again", exitCode.conflict],
-  EDQUOT: ["has used up its disk quota: free some space and try again", exitCode.conflict],
+  ...Object.fromEntries(
+    Object.entries(shortages).map(([code, { cause, advice }]) => [
+      code,
+      [`is on a full file system${cause}: ${advice} and try again`, exitCode.conflict],
+    ]),
+  ),
   EFBIG: ["is on a file system that takes no file of this size", exitCode.conflict],
   EPIPE: ["was closed by its reader", exitCode.failed],
   EROFS: [
@@ -97,12 +103,13 @@ const systemFaults: Readonly<Record<string, readonly [string, number]>> = {
 /** Returns null for errors that are not the operating system's. */
 function systemFailure(error: unknown): Failure | null {
   if (!(error instanceof Error)) return null;
-  const { code, syscall, path, address, port, hostname } = error as SystemError;
+  const code = errorCodeOf(error);
+  const { syscall, path, address, port, hostname } = error as SystemError;
   if (code === "ERR_MODULE_NOT_FOUND" || code === "MODULE_NOT_FOUND") {
     const what = /^Cannot find (?:package|module) '[^']+'/.exec(error.message)?.[0] ?? "incomplete";
     return { text: `${what}: run \`npm ci\` where endisk is installed`, exit: exitCode.failed };
   }
-  if (code === undefined || !/^E[A-Z0-9_]+$/.test(code) || code.startsWith("ERR_")) return null;
+  if (!/^E[A-Z0-9_]+$/.test(code) || code.startsWith("ERR_")) return null;
   // Node.js reports ENOENT for every mkdir that fails for an unknown reason.
   if (code === "ENOENT" && syscall === "mkdir") {
     const text = `${path} cannot be made, its file system may be read-only: choose another path`;

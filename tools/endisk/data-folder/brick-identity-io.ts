@@ -8,6 +8,7 @@ import { deviceClasses } from "../../../brick/cluster/brick-reports.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { formatVersions, parseVersioned, unreadableText } from "../../../brick/format-versions.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { holdFolder } from "../../../brick/platform/linux/held-folder-io.ts";
 import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
@@ -135,6 +136,7 @@ export function markBegun(folder: string, identity: BrickIdentity): void {
  * stores what the cluster knows better: the rack of a moved disk, and the addresses of the peers.
  */
 export function identityKeeper({ dataFolder, log }: BrickOptions, atStart: BrickIdentity) {
+  const folder = holdFolder(dataFolder).path;
   let stored = { ...atStart, begun: true };
   return ({ bricks }: ClusterState, boot: number): void => {
     const own = bricks[stored.number];
@@ -147,7 +149,7 @@ export function identityKeeper({ dataFolder, log }: BrickOptions, atStart: Brick
     if (isDeepStrictEqual(current, stored)) return;
     stored = current;
     try {
-      writeIdentity(dataFolder, current);
+      writeIdentity(folder, current);
     } catch (error) {
       log(`${identityFileName} cannot be brought up to date: ${(error as Error).message}`, "warn");
     }
@@ -182,10 +184,7 @@ export async function establishIdentity(
     endJoining(folder);
     return { identity, secret };
   }
-  if (!options.init && options.join === null) {
-    const how = "make one with `endisk init`, or join a cluster with --join and --token-file";
-    throw new BrickStartError("invalid", `${folder} holds no brick: ${how}`);
-  }
+  if (!options.init && options.join === null) throw noBrickIn(folder);
   const secretPath = join(folder, secretFileName);
   // Reuse a secret that an interrupted `init` left behind. A joining brick gets its cluster's
   // secret instead.
@@ -212,6 +211,11 @@ export async function establishIdentity(
     if (isWritten && !isMade) rmSync(secretPath, { force: true });
     throw error;
   }
+}
+
+export function noBrickIn(folder: string): BrickStartError {
+  const make = "make one with `endisk init`, or join a cluster with --join and --token-file";
+  return new BrickStartError("invalid", `${folder} holds no brick: ${make}`);
 }
 
 /** Services repeat a brick's first command, so --join is accepted where it has done its work. */

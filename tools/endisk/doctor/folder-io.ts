@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { join } from "node:path";
+import { errorCodeOf } from "../../../brick/platform/linux/error-code-io.ts";
 import { disksUnder, nearestExisting, realPathOf } from "../../linux/disks-io.ts";
 import { mountOf, mountsIn } from "../../linux/mounts.ts";
 import { textAt } from "../../linux/optional-files-io.ts";
@@ -38,7 +39,7 @@ function timeSync(folder: string): FolderFacts["sync"] {
     } while (timesMs.length < syncsMax && performance.now() < untilMs);
     return { ms: timesMs.sort((a, b) => a - b)[timesMs.length >> 1]! };
   } catch (error) {
-    return { errno: (error as NodeJS.ErrnoException).code ?? String(error) };
+    return { errno: errorCodeOf(error) || String(error) };
   } finally {
     if (file !== undefined) fs.closeSync(file);
   }

@@ -159,6 +159,8 @@ function judgeWrites({ path, mount, freeBytes, sync }: FolderFacts): Finding {
       EROFS: `mount -o remount,rw ${point}  # after a look at dmesg`,
       ENOTDIR: `namei ${shellWord(path)}  # a file is in the way: choose another path`,
       ENOSPC: `du -xhd1 ${point}  # free some space`,
+      EDQUOT: `du -xhd1 ${shellWord(path)}  # raise the quota, or free some space`,
+      ENOINODE: `du -xd1 --inodes ${point}  # delete some files`,
     };
     return error("writes", text, remedies[sync.errno] ?? "dmesg --level=err,warn");
   }

@@ -5,8 +5,10 @@ import { buildVersion } from "../../../brick/build-version-io.ts";
 import { WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
 import { memoryParts } from "../../../brick/memory/memory-budget.ts";
 import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
+import { holdFolder } from "../../../brick/platform/linux/held-folder-io.ts";
 import { openRealPlatform } from "../../../brick/platform/linux/platform-io.ts";
 import type { Log } from "../../../brick/platform/log-levels.ts";
+import { isNoSpace } from "../../../brick/platform/platform.ts";
 import { addressText, parseAddress } from "../../../brick/rpc/address.ts";
 import { identifyBrick } from "../../../brick/rpc/identify-brick-io.ts";
 import { openNetwork, type RealNetwork } from "../../../brick/rpc/network-io.ts";
@@ -71,7 +73,8 @@ import { brickMetrics } from "./metrics/brick-metrics.ts";
 import { CommandCounters } from "./metrics/command-counters.ts";
 import { type MetricsText, metricsText } from "./metrics/metrics.ts";
 import { searchPeers } from "./peer-search-io.ts";
-import { storeFolderName, withStartSpace } from "./start-space-io.ts";
+import { releaseSpareInodes, takeSpareInodes } from "./spare-inodes-io.ts";
+import { restartForSpace, storeFolderName, withStartSpace } from "./start-space-io.ts";
 
 /** The folder that caches which blocks each repository holds. It can be deleted at any time. */
 const backupCacheName = "backup-cache";
@@ -131,6 +134,7 @@ export async function startBrick(
   const hasPortal = () => portal?.isOpen ?? true;
   const open = () => openApi(identity, node, { metrics, proxy, log, hasPortal });
   const api = await LateListener.open({ what: "--api", open, log });
+  takeSpareInodes(folder.heldFolder);
   settleCompiler();
   return {
     number: node.number,
@@ -198,6 +202,7 @@ async function openFolder(options: BrickOptions) {
   const storeFolder = join(dataFolder, storeFolderName);
   // Check the key file before the brick joins, because joining uses up the join token.
   if (masterKeyFile !== null) masterKeyOf(dataFolder, storeFolder, masterKeyFile);
+  releaseSpareInodes(dataFolder);
   const establish = () => establishIdentity(options);
   const { identity, secret } = await withStartSpace(dataFolder, log, establish);
   const secrets = openSecrets(dataFolder, secret);
@@ -207,7 +212,7 @@ async function openFolder(options: BrickOptions) {
   }
   const indexRequest = { storeFolder, wanted: options.indexFolder ?? null, brick: identity, log };
   const index = await withStartSpace(dataFolder, log, () => holdIndex(indexRequest));
-  return { identity, secrets, storeFolder, index };
+  return { identity, secrets, heldFolder: holdFolder(dataFolder).path, storeFolder, index };
 }
 
 type PeerNetwork = ReturnType<typeof peerNetworkOf>;
@@ -259,7 +264,7 @@ async function openNode(
   >,
 ): Promise<BrickNode> {
   const { dataFolder, masterKeyFile, memoryBytes, log } = options;
-  const { identity, secrets, storeFolder, index } = folder;
+  const { identity, secrets, heldFolder, storeFolder, index } = folder;
   const { clusterId, number: self, uuid } = identity;
   const { network } = peers;
   const parts = memoryParts(memoryBytes);
@@ -305,14 +310,15 @@ async function openNode(
     },
     seeds: new Map(identity.peers.map((peer) => [peer.number, peer.peerAddress])),
     ...(identity.origin === "init" && { bootstrap: bootstrapDefault }),
-    backupWorker: new WorkerProcess(join(dataFolder, backupCacheName), log),
+    backupWorker: new WorkerProcess(join(heldFolder, backupCacheName), log),
     onStoreOpen: async (boot) => {
       ownBoot = boot;
       if (index !== null) await withStartSpace(dataFolder, log, index.renewMark);
-      if (!identity.begun) markBegun(dataFolder, identity);
+      if (!identity.begun) markBegun(heldFolder, identity);
       await peers.listen(boot);
     },
-  }).catch((error: unknown) => {
+  }).catch(async (error: unknown) => {
+    if (isNoSpace(error)) await restartForSpace(dataFolder, log, error);
     throw startErrorOf(error, folder, master.path);
   });
 }

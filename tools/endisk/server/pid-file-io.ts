@@ -2,8 +2,10 @@ import { closeSync, constants, ftruncateSync, mkdirSync, writeSync } from "node:
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { lockFile } from "../../../brick/platform/linux/c-library-io.ts";
+import { errorCodeOf } from "../../../brick/platform/linux/error-code-io.ts";
 import { openPlainFile, readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { DiskError } from "../../../brick/platform/platform.ts";
+import { isShortage } from "../../../brick/platform/shortages.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { requireOwnFolder, requireTrustedParents } from "../data-folder/folder-owner-io.ts";
 
@@ -51,11 +53,20 @@ export async function takePidFile(path: string): Promise<PidFile> {
   }
   return {
     release: () => {
-      ftruncateSync(file, 0);
+      clear(file);
       closeSync(file);
     },
-    endWithProcess: () => ftruncateSync(file, 0),
+    endWithProcess: () => clear(file),
   };
+}
+
+/** On a full file system the process id may stay, as it does after a crash. */
+function clear(file: number): void {
+  try {
+    ftruncateSync(file, 0);
+  } catch (error) {
+    if (!isShortage(errorCodeOf(error))) throw error;
+  }
 }
 
 function lock(file: number, path: string): boolean {

@@ -1,15 +1,31 @@
-import { closeSync, constants, fsyncSync, ftruncateSync, statfsSync, statSync } from "node:fs";
+import {
+  closeSync,
+  constants,
+  fsyncSync,
+  ftruncateSync,
+  rmSync,
+  statfsSync,
+  statSync,
+} from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { spaceAboveFloorShare } from "../../../brick/log/segment-preparation.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { errorCodeOf } from "../../../brick/platform/linux/error-code-io.ts";
 import { openPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import type { Log } from "../../../brick/platform/log-levels.ts";
+import type { NoSpaceError } from "../../../brick/platform/platform.ts";
+import { isShortage, type Shortage, shortages } from "../../../brick/platform/shortages.ts";
 import { MiB } from "../../../brick/sizes.ts";
-import { startRetryMs, startupReservePath } from "../../../brick/store/space/startup-reserve.ts";
+import {
+  lackText,
+  startRetryMs,
+  startupReservePath,
+} from "../../../brick/store/space/startup-reserve.ts";
 import { diskFloorBytesDefault } from "../../../brick/store/store-options.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
+import { replaceProcess } from "../runtime/memory-exec-io.ts";
 
 export const storeFolderName = "store";
 /** How much reserved space is released so that one small file can be written on a full disk. */
@@ -32,11 +48,12 @@ export function requireSpace(
   if (freeBytes < newBricksSpaceBytes(bricks)) throw noSpace(folder, bricks, freeBytes);
 }
 
-function noSpace(folder: string, bricks: number, freeBytes: number): BrickStartError {
+function noSpace(folder: string, bricks: number, freeBytes: number, code: Shortage = "ENOSPC") {
   const [what, verb] = bricks === 1 ? ["a new brick", "needs"] : [`${bricks} new bricks`, "need"];
   const needed = `${what} ${verb} ${sizeText(newBricksSpaceBytes(bricks))}`;
   const there = `its file system has space for ${sizeText(freeBytes)}`;
-  const quota = freeBytes < newBricksSpaceBytes(bricks) ? "" : ", but takes no more files or bytes";
+  const refusal = `, but takes no more files or bytes${shortages[code].cause}`;
+  const quota = freeBytes < newBricksSpaceBytes(bricks) ? "" : refusal;
   const where = resolve(folder);
   return new BrickStartError(
     "no_space",
@@ -65,22 +82,33 @@ export async function withStartSpace<T>(
   action: () => T | Promise<T>,
 ): Promise<T> {
   for (let isLogged = false; ; ) {
+    let code: string;
     try {
       return await action();
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      if (code !== "ENOSPC" && code !== "EDQUOT") throw error;
+      code = errorCodeOf(error);
+      if (!isShortage(code)) throw error;
     }
     const freeBytes = freeBytesOf(dataFolder);
-    if (readIdentity(dataFolder) === null) throw noSpace(dataFolder, 1, freeBytes);
-    if (shrinkReserve(join(dataFolder, storeFolderName, startupReservePath))) continue;
-    const facts = `${sizeText(freeBytes)} free, ${sizeText(smallFileBytes)} needed`;
+    if (readIdentity(dataFolder) === null) throw noSpace(dataFolder, 1, freeBytes, code);
+    const reservePath = join(dataFolder, storeFolderName, startupReservePath);
+    if (code !== "ENOINODE" && shrinkReserve(reservePath)) continue;
+    const facts = lackText(code, freeBytes, smallFileBytes);
     const again = `trying again every ${startRetryMs / 1000} s`;
     if (!isLogged)
-      log(`cannot start, the file system of ${dataFolder} is full: ${facts}; ${again}`, "error");
+      log(`cannot start, the file system of ${dataFolder} is full${facts}; ${again}`, "error");
     isLogged = true;
     await sleep(startRetryMs);
   }
+}
+
+/** A start that found no space halfway cannot be undone, so a new process begins it again. */
+export async function restartForSpace(dataFolder: string, log: Log, { code }: NoSpaceError) {
+  const again = `trying again in ${startRetryMs / 1000} s`;
+  const full = `full${shortages[code].cause}`;
+  log(`cannot start, the file system of ${dataFolder} is ${full}; ${again}`, "error");
+  await sleep(startRetryMs);
+  replaceProcess();
 }
 
 /** Shrinks the reserve file to make space for one small file. False if no reserve is left. */
@@ -91,6 +119,10 @@ function shrinkReserve(path: string): boolean {
   try {
     ftruncateSync(file, Math.max(0, sizeBytes - smallFileBytes));
     fsyncSync(file);
+  } catch (error) {
+    // At its quota, btrfs refuses to truncate a file, but still deletes it.
+    if (!isShortage(errorCodeOf(error))) throw error;
+    rmSync(path);
   } finally {
     closeSync(file);
   }

@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
 import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
+import { shortageInText } from "../../../brick/platform/shortages.ts";
 import { printable } from "../../../brick/printable.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
@@ -119,6 +120,6 @@ export async function runQemu(
   const end = await new Promise((ended) => child.on("close", (exit, by) => ended(exit ?? by)));
   signal?.throwIfAborted();
   if (end === 0) return;
-  const exit = /No space left/.test(errors) ? exitCode.conflict : exitCode.failed;
+  const exit = shortageInText(errors) === null ? exitCode.failed : exitCode.conflict;
   throw new CommandError(exit, `${command} failed: ${reasonIn(errors) || end}`);
 }

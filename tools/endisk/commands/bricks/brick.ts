@@ -10,6 +10,7 @@ import { failureDomain, machineName } from "../../../../control/state/values.ts"
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { shellUnit } from "../../../linux/brick-units.ts";
 import { installedBricks, missingBrickText } from "../../../linux/installed-bricks-io.ts";
+import { recordOwnDisk, refuseBareMountPoint } from "../../bootstrap/brick-record-io.ts";
 import { budgetInContainer, requireOutsideImage } from "../../bootstrap/container-io.ts";
 import type { BrickOptions, RunningBrick } from "../../command-line/brick-options.ts";
 import { configuredOptions } from "../../command-line/configuration.ts";
@@ -41,7 +42,12 @@ import {
   siteListenOption,
   sitePortOf,
 } from "../../command-line/site-options.ts";
-import { expectedCapacityBytes, readIdentity } from "../../data-folder/brick-identity-io.ts";
+import {
+  expectedCapacityBytes,
+  noBrickIn,
+  readIdentity,
+} from "../../data-folder/brick-identity-io.ts";
+import { requireOwnFolder } from "../../data-folder/folder-owner-io.ts";
 import { saveCompiledCode } from "../../runtime/compiled-code-io.js";
 import { beginWithin } from "../../runtime/memory-exec-io.ts";
 import { StopDeadline } from "../../runtime/stop-deadline-io.ts";
@@ -393,7 +399,13 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
   const { dataFolder, log } = options;
   checkInstalledBrick(options);
   requireOutsideImage(dataFolder);
-  if (readIdentity(dataFolder) === null) requireSpace(dataFolder, 1);
+  if (readIdentity(dataFolder) === null) {
+    requireOwnFolder(dataFolder);
+    // These checks come before the first file, because the folder may be a bare mount point.
+    if (!options.bootstrap?.kubernetes) refuseBareMountPoint(dataFolder);
+    if (options.bootstrap === undefined && options.join === null) throw noBrickIn(dataFolder);
+    requireSpace(dataFolder, 1);
+  }
   const pidFile = await withStartSpace(dataFolder, log, () => takePidFile(pidFileIn(dataFolder)));
   let exit: number = exitCode.done;
   let deadline: StopDeadline;
@@ -438,7 +450,11 @@ async function withBootstrap(
   options: BrickOptions,
   start: (options: BrickOptions) => Promise<RunningBrick>,
 ) {
-  if (options.bootstrap === undefined) return start(options);
+  if (options.bootstrap === undefined) {
+    const brick = await start(options);
+    recordOwnDisk(options.dataFolder);
+    return brick;
+  }
   const { kubernetes } = options.bootstrap;
   if (kubernetes === null) {
     await (await import("../../bootstrap/bootstrap-io.ts")).bootstrap(options);

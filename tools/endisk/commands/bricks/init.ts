@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { refuseBareMountPoint } from "../../bootstrap/brick-record-io.ts";
 import { requireOutsideImage } from "../../bootstrap/container-io.ts";
 import { establishIdentity, readIdentity } from "../../data-folder/brick-identity-io.ts";
 import { requireMachine } from "../../server/machine-needs-io.ts";
@@ -25,7 +26,10 @@ export function addInit(endisk: Command): void {
       requireMachine();
       const { dataFolder, log } = options;
       requireOutsideImage(dataFolder);
-      if (readIdentity(dataFolder) === null) requireSpace(dataFolder, 1);
+      if (readIdentity(dataFolder) === null) {
+        refuseBareMountPoint(dataFolder);
+        requireSpace(dataFolder, 1);
+      }
       const pidPath = pidFileIn(dataFolder);
       const pidFile = await withStartSpace(dataFolder, log, () => takePidFile(pidPath));
       try {
