@@ -11,6 +11,7 @@ import type {
   GivenUpRecord,
   RepositoryRecord,
 } from "./records/backups.ts";
+import type { FallbackFields } from "./records/fallback.ts";
 import type { GcRecord, SpaceFreedRecord } from "./records/gc-records.ts";
 import type {
   AccessRecord,
@@ -222,7 +223,7 @@ export function replicasOf(view: Pick<ShardView, "members" | "candidates">): Bri
   return [...view.members, ...view.candidates];
 }
 
-export interface ShardRecord extends ShardView {
+export interface ShardRecord extends ShardView, FallbackFields {
   /** Whether the primary is copying existing records to the replicas that are catching up. */
   readonly transfer: boolean;
   /**

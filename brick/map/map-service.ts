@@ -9,6 +9,7 @@ import {
   volumeByUuid,
 } from "../cluster/cluster-state.ts";
 import { spaceInView } from "../cluster/placement/full-bricks.ts";
+import type { Fallback, FallbackNote } from "../cluster/records/fallback.ts";
 import { newestRecoveryPoint } from "../cluster/recovery-points.ts";
 import { type MemoryParts, memoryPartsDefault } from "../memory/memory-budget.ts";
 import { NumberMap } from "../memory/number-map.ts";
@@ -19,6 +20,7 @@ import { MapLog } from "./map-log.ts";
 import { MessageDispatch } from "./message-dispatch.ts";
 import type { Entry } from "./messages/entry.ts";
 import { becomeBackupReplica, startAfresh, wakeBackup } from "./replica/backup-replica.ts";
+import { lostFences, planFallback } from "./replica/fallback.ts";
 import { LogMerges } from "./replica/log-merges.ts";
 import { type MergePlan, planMerge, type ReplicaReport } from "./replica/merge-plan.ts";
 import { becomePrimary, lateReplicas, wakePrimary } from "./replica/primary.ts";
@@ -31,6 +33,8 @@ import type { MapTable } from "./table/map-table.ts";
 
 /** A primary that commits nothing for this long traces which bricks it waits for. */
 const commitLateMs = 500;
+/** A note that the cluster state has not taken is submitted again after this time. */
+const noteAgainMs = 100;
 
 /**
  * The address map records which chunks hold each grain of each volume, and must survive the loss of
@@ -51,6 +55,8 @@ export class MapService {
   };
   /** The last GC epoch whose mark phase this brick finished as the shard's primary. */
   markedIn: (replica: Replica) => number | undefined = () => undefined;
+  /** Submits a command to the control plane, once that has started. */
+  submit: (note: FallbackNote) => Promise<unknown> = async () => {};
   /** Called when a commit changes a record of a complete replica. */
   readonly onReplaced: ReplicaEffects["replaced"][] = [];
   /** Called for every commit of every replica. */
@@ -180,7 +186,7 @@ export class MapService {
     }
     replica.changedGrains.noteView(isReturnAwaited(record), replica.metadata.lastOp);
     if (isSameView) {
-      if (record.transfer) this.#wake(shard);
+      if (record.transfer || record.fallback !== undefined) this.#wake(shard);
     } else if (record.primary === this.#self) becomePrimary(replica);
     else {
       becomeBackupReplica(replica);
@@ -250,16 +256,21 @@ export class MapService {
     everyoneReported: boolean;
     /** Bricks known to have lost records. A brick that lost a whole shard cannot report that. */
     damaged: readonly BrickNumber[];
-  }): { ok: true; brick: BrickNumber; plan: MergePlan } | { ok: false; reason: string } {
+    fallback?: Fallback | undefined;
+    acceptsLoss?: boolean;
+  }):
+    | { ok: true; brick: BrickNumber; plan: MergePlan; fallsBack?: "current" | "outdated" }
+    | { ok: false; reason: string } {
     const reports: ReplicaReport[] = [];
     for (const [brick, report] of request.reports) {
       const damaged = report.damaged || request.damaged.includes(brick);
       reports.push({ ...report, damaged });
     }
     const decision = planMerge(request.chain, reports, request.everyoneReported);
-    if (!decision.ok) return decision;
-    const { plan } = decision;
-    return { ok: true, brick: plan.leader, plan };
+    if (decision.ok) return { ...decision, brick: decision.plan.leader };
+    const { fallback, acceptsLoss = false } = request;
+    const older = fallback && planFallback(fallback, reports, acceptsLoss);
+    return older ? { ok: true, brick: older.plan.leader, ...older } : decision;
   }
 
   mergeLogs(shard: number, view: number, plan: MergePlan): Promise<boolean> {
@@ -319,6 +330,15 @@ export class MapService {
       soon: (action) => clock.soon(action),
       wakeAfter: (shard, delayMs) => this.#wakeAfter(shard, delayMs),
       rejoin: (replica) => this.#rejoin(replica),
+      submit: (note, done) => {
+        void this.submit(note).then(() => {
+          clock.after(noteAgainMs, () => {
+            done();
+            this.#wake(note.shard);
+          });
+        });
+      },
+      lostFences: (replica) => lostFences(this.#state!, replica),
       discardsFork: ({ shard, metadata }, forkOp) => {
         const lost = `${metadata.commitOp - forkOp} changes that this brick had committed`;
         const cause = "another brick's disk may have lost flushed writes";
@@ -355,7 +375,7 @@ export class MapService {
 
   #traceLateCommit({ shard, role, metadata }: Replica): void {
     const op = metadata.commitOp + 1;
-    if (role.is !== "primary" || op > metadata.lastOp) return;
+    if (role.is !== "primary" || Math.max(op, role.effectiveOp + 1) > metadata.lastOp) return;
     const nowMs = this.#platform.clock.nowMs();
     const wait = this.#commitWaits.get(shard);
     if (wait?.op === op) {

@@ -269,6 +269,8 @@ const stoppedEffects: ReplicaEffects = {
   soon: refuse,
   wakeAfter: refuse,
   rejoin: refuse,
+  submit: refuse,
+  lostFences: refuse,
   discardsFork: refuse,
   stages: refuse,
   replaced: () => {},

@@ -27,7 +27,10 @@ export const ownLevels: FeatureLevels = {
   oldest: 1,
   newest: 2,
   messages: new Map(),
-  commands: new Map([["fenceSiteBricks", 2]]),
+  commands: new Map([
+    ["fenceSiteBricks", 2],
+    ["noteFallback", 2],
+  ]),
 };
 
 /** Why a brick with this range cannot join a cluster at `level`, with advice; null if it can. */

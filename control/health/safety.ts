@@ -4,6 +4,7 @@ import {
   type ClusterState,
   isReachable,
   replicasOf,
+  type ShardRecord,
   type VolumeRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import {
@@ -124,9 +125,16 @@ export function removalRisk(
     }
     return isCheckingLosses || hasUnnamedLoss(state) ? uncounted : null;
   }
-  const waiting = volumesIn(state, shardsNeeding(state, number)).map(({ name }) => name);
+  const needing = shardsNeeding(state, number);
+  const mapless = needing.filter((at) => olderReplicas(state, state.shards[at]!).length === 0);
+  const waiting = volumesIn(state, mapless).map(({ name }) => name);
   if (waiting.length > 0) {
     const why = `it may have the only current address map of ${listText(waiting)}, and a volume without its map must be restored or rescued`;
+    return { why, isFinal: false };
+  }
+  const behind = volumesIn(state, needing).map(({ name }) => name);
+  if (behind.length > 0) {
+    const why = `no other brick has what was written to ${listText(behind)} since it went on alone`;
     return { why, isFinal: false };
   }
   if (hasDataOnlyOn(facts, [number])) {
@@ -138,6 +146,12 @@ export function removalRisk(
     return { why, isFinal: false };
   }
   return isCounted(facts) ? null : uncounted;
+}
+
+/** The running bricks that an unserved shard can fall back to. */
+export function olderReplicas(state: ClusterState, shard: ShardRecord): number[] {
+  const { bricks = [] } = shard.fallback ?? {};
+  return bricks.filter((brick) => isReachable(state.bricks[brick]) && !isDamaged(shard, brick));
 }
 
 /** The unserved shards that had this brick in a recent view whose bricks are all down or gone. */

@@ -1,4 +1,5 @@
 import type { ClusterState, ShardView } from "../../brick/cluster/cluster-state.ts";
+import type { Fallback } from "../../brick/cluster/records/fallback.ts";
 import type { MergePlan, ReplicaReport } from "../../brick/map/replica/merge-plan.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { ShardStatus } from "./keepalive.ts";
@@ -38,8 +39,11 @@ interface MergeRequest {
   readonly reports: ReadonlyMap<BrickNumber, ReplicaReport>;
   /** True if every brick in `chain` has reported or is lost, so that waiting cannot help. */
   readonly everyoneReported: boolean;
+  readonly fallback?: Fallback | undefined;
+  /** True if an operator has removed all members of the current view. */
+  readonly acceptsLoss?: boolean;
 }
 
 type PlannedMerge =
-  | { ok: true; brick: BrickNumber; plan: MergePlan }
+  | { ok: true; brick: BrickNumber; plan: MergePlan; fallsBack?: "current" | "outdated" }
   | { ok: false; reason: string };

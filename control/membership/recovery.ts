@@ -1,4 +1,9 @@
-import { brickOf, type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import {
+  brickOf,
+  type ClusterState,
+  isReachable,
+  isRemoved,
+} from "../../brick/cluster/cluster-state.ts";
 import type { MergePlan, ReplicaReport } from "../../brick/map/replica/merge-plan.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
@@ -95,8 +100,9 @@ export class Recoveries {
       (brick) => reports.has(brick) || isGivenUp(state, brick),
     );
     const chain = [...shard.chain, shard];
-    const { damaged = [] } = shard;
-    const about = { shard: number, view: view + 1, chain, damaged };
+    const { damaged = [], fallback } = shard;
+    const acceptsLoss = everyoneReported && shard.members.every((it) => isRemoved(state, it));
+    const about = { shard: number, view: view + 1, chain, damaged, fallback, acceptsLoss };
     const plan = map.planMerge({ ...about, reports, everyoneReported });
     if (!plan.ok) return plan.reason;
     const primary = plan.brick;
@@ -112,6 +118,7 @@ export class Recoveries {
       completed: [],
       released: false,
       recovery: true,
+      ...(plan.fallsBack && { fallsBack: plan.fallsBack }),
     });
     return result.ok ? null : result.fault.message;
   }

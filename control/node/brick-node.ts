@@ -337,6 +337,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     share: () => backgroundShareOf(state()),
     servedCount: () => volumes.stats.readBytes + volumes.stats.writeBytes,
   });
+  map.submit = submit;
   map.onCommit.push((_replica, { epoch }) => epoch > 0 && share.noteBusy());
   const walk = new MapWalk({ clock: platform.clock, workers, share, led: () => map.led() });
   const { self } = options;

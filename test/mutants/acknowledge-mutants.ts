@@ -123,7 +123,7 @@ export const acknowledging = inFile("test/sim/rules/acknowledge.test.ts", [
   {
     name: "a new primary answers look-ups before it has committed the entries it took over",
     file: "brick/map/replica/look-up.ts",
-    text: "return replica.metadata.commitOp >= role.startOp;",
+    text: "return Math.max(replica.metadata.commitOp, role.effectiveOp) >= role.startOp;",
     instead: "return true;",
     scenario: "a new primary serves no read before it has all acknowledged writes",
   },

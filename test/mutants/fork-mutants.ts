@@ -1,6 +1,9 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
 const yields = "a fork without a commit yields to the replica that has the lost entries";
+const missedWrite =
+  "a machine that has missed a write waits, and status says what it would cost to go on";
+const unanswered = "a write that was never answered stays as it was read, whichever machine has it";
 
 /** Bugs in how replicas agree on one history after flushed writes or whole bricks were lost. */
 export const forkMutants: readonly Mutant[] = [
@@ -34,6 +37,64 @@ export const forkMutants: readonly Mutant[] = [
       text: "if (payload.isTorn && ",
       instead: "if (false && ",
       scenario: "damage that looks like a torn write loses nothing if all replicas start",
+    },
+  ]),
+  ...inFile("test/sim/rules/fallback.test.ts", [
+    {
+      name: "fallback: a replica waits although nothing was answered without it",
+      file: "brick/map/replica/fallback.ts",
+      text: "isOutdated ? [] : complete",
+      instead: "[] as ReplicaReport[]",
+      scenario: "two machines come back from a shutdown with the one that stopped first",
+    },
+    {
+      name: "fallback: a fence outdates it",
+      file: "brick/map/replica/fallback.ts",
+      text: 'kind === "fence" || ',
+      instead: "",
+      scenario: "after a power cut the machines serve in turn, as long as hosts only read",
+    },
+    {
+      name: "fallback: garbage collection outdates it",
+      file: "brick/map/replica/upkeep-changes.ts",
+      text: " || currentFallback(replica.view!) !== undefined",
+      instead: "",
+      scenario: "garbage collection frees space on one machine, and does not outdate the other",
+    },
+    {
+      name: "fallback: a write does not outdate it",
+      file: "brick/map/replica/fallback.ts",
+      text: "return { commitOp: logEnd.op, fencesToOp: op };",
+      instead: "return { commitOp: durableOp, fencesToOp: op };",
+      scenario: "a write waits until the cluster state knows that the other machine misses it",
+    },
+    {
+      name: "fallback: an outdated replica leads unasked",
+      file: "brick/map/replica/fallback.ts",
+      text: "!acceptsLoss || ",
+      instead: "",
+      scenario: missedWrite,
+    },
+    {
+      name: "fallback: a replica keeps a write that was read as absent",
+      file: "brick/map/replica/fallback.ts",
+      text: "alone({ ...report, lastOp }",
+      instead: "alone(report",
+      scenario: unanswered,
+    },
+    {
+      name: "fallback: hosts read before the end of the log is noted",
+      file: "brick/map/replica/look-up.ts",
+      text: " || !isLogEndNoted(replica)",
+      instead: "",
+      scenario: "a read waits until the cluster state knows where the inherited log ends",
+    },
+    {
+      name: "fallback: the generations of snapshots are not begun again",
+      file: "brick/map/replica/primary.ts",
+      text: "view.hasFallenBack ?",
+      instead: "false ?",
+      scenario: "a snapshot that the returning machine has missed keeps its content",
     },
   ]),
   ...inFile("brick/log/replay.test.ts", [
@@ -97,7 +158,7 @@ export const forkMutants: readonly Mutant[] = [
       file: "brick/map/replica/merge-plan.ts",
       text: "silent === undefined ?",
       instead: "true ?",
-      scenario: "with two bricks and a witness, only a rescue reads an outdated replica",
+      scenario: "with five bricks, only a rescue reads an outdated replica",
     },
     {
       name: "fork: a removal does not name the volumes that would stay unavailable",

@@ -231,8 +231,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: "entries taken over by a view name the bricks of the old view",
     file: "brick/map/replica/primary.ts",
-    text: "if (replica.pending.size > pendingHintedMax || effects.isLogShort()) return;",
-    instead: "if (pendingHintedMax > 0) return;",
+    text: "mayHint ? newHints(replica) : []",
+    instead: "[]",
     caughtBy: ["brick/map/map-cluster.slow.test.ts"],
   },
   {

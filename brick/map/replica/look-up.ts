@@ -11,6 +11,7 @@ import {
 } from "../messages/map-messages.ts";
 import type { Extent } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
+import { isLogEndNoted } from "./fallback.ts";
 import { type GrainExtents, readThrough, unmappedAt } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
 import { leadingRole } from "./requests.ts";
@@ -54,8 +55,8 @@ export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupRe
 /** Whether this replica is the primary and its table has every acknowledged change. */
 export function isUpToDate(replica: Replica): boolean {
   const role = leadingRole(replica);
-  if (role === null || !role.startDurable) return false;
-  return replica.metadata.commitOp >= role.startOp;
+  if (role === null || !role.startDurable || !isLogEndNoted(replica)) return false;
+  return Math.max(replica.metadata.commitOp, role.effectiveOp) >= role.startOp;
 }
 
 /** Takes as many of the found grains as fit into one reply. */

@@ -1,11 +1,13 @@
 import { assert } from "../../assert.ts";
 import { tombstonesSince } from "../../cluster/cluster-state.ts";
+import { currentFallback } from "../../cluster/records/fallback.ts";
 import { NumberMap } from "../../memory/number-map.ts";
 import { stage } from "../../metrics/stage-times.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { type Entry, encodeEntryHead } from "../messages/entry.ts";
 import { recordBytesIn } from "../messages/entry-tail.ts";
 import { type EntryDraft, nextEntry } from "./entry-draft.ts";
+import { commitLimits } from "./fallback.ts";
 import { newHints } from "./new-hints.ts";
 import { isOwnChange } from "./pending-changes.ts";
 import {
@@ -74,6 +76,8 @@ export function becomePrimary(replica: Replica): void {
     startOp: metadata.lastOp,
     isTorn: replica.torn?.afterOp === metadata.lastOp && effects.nowMs() < replica.torn.untilMs,
     hintedOp: 0,
+    effectiveOp: 0,
+    isNoting: false,
     durableOp: 0,
     startDurable: false,
     pendingBytes: 0,
@@ -111,8 +115,11 @@ export function becomePrimary(replica: Replica): void {
   });
   for (const peer of role.peers.values()) sendStart(replica, peer);
   effects.wakeAfter(replica.shard, resendAfterMs);
-  if (replica.pending.size > pendingHintedMax || effects.isLogShort()) return;
-  for (const hint of newHints(replica)) {
+  const mayHint = replica.pending.size <= pendingHintedMax && !effects.isLogShort();
+  for (const fence of view.hasFallenBack ? effects.lostFences(replica) : []) {
+    propose(replica, role, { kind: "fence", ...fence }, () => {});
+  }
+  for (const hint of mayHint ? newHints(replica) : []) {
     role.hintedOp = metadata.lastOp + 1;
     propose(replica, role, hint, () => {});
   }
@@ -254,15 +261,37 @@ function advanceCommit(replica: Replica, role: Primary): void {
   if (!role.startDurable) return;
   let op = role.durableOp;
   for (const peer of role.peers.values()) op = Math.min(op, peer.acked ? peer.ackedOp : 0);
-  if (op <= replica.metadata.commitOp || op < role.hintedOp) return;
-  commitTo(replica, op, (entry) => {
-    untrackEntry(role, entry);
-    const waiting = role.waiting.get(entry.op);
-    if (waiting === undefined) return;
-    role.waiting.delete(entry.op);
-    for (const done of waiting) done(entry);
-  });
-  if (role.peers.size > 0) replica.effects.wakeAfter(replica.shard, commitNewsAfterMs);
+  if (op < role.hintedOp) return;
+  const fallback = currentFallback(replica.view!);
+  const limits = fallback && commitLimits(replica, role, fallback, op);
+  const commitOp = limits?.commitOp ?? op;
+  if (commitOp > replica.metadata.commitOp) {
+    commitTo(replica, commitOp, (entry) => {
+      untrackEntry(role, entry);
+      answerWaiting(role, entry);
+    });
+    if (role.peers.size > 0) replica.effects.wakeAfter(replica.shard, commitNewsAfterMs);
+  }
+  if (limits !== undefined) applyFences(replica, role, limits.fencesToOp);
+}
+
+function answerWaiting(role: Primary, entry: Entry): void {
+  const waiting = role.waiting.get(entry.op);
+  if (waiting === undefined) return;
+  role.waiting.delete(entry.op);
+  for (const done of waiting) done(entry);
+}
+
+/** Lets the pending fences up to `toOp` take effect. Their commit changes nothing more. */
+function applyFences({ metadata, pending }: Replica, role: Primary, toOp: number): void {
+  for (let op = Math.max(role.effectiveOp, metadata.commitOp) + 1; op <= toOp; op += 1) {
+    const entry = pending.get(op)!;
+    role.effectiveOp = op;
+    if (entry.kind !== "fence") continue;
+    metadata.windows.fence(entry.branch, entry.epoch, entry.generation);
+    if (role.fencing.get(entry.branch)?.last === entry) role.fencing.delete(entry.branch);
+    answerWaiting(role, entry);
+  }
 }
 
 /** The bricks that have yet to log the next entry to commit. Empty unless this replica leads. */
@@ -370,6 +399,7 @@ function greetAgain(replica: Replica, peer: PeerReplica): void {
 export function wakePrimary(replica: Replica, role: Primary): void {
   const { metadata, effects } = replica;
   const nowMs = effects.nowMs();
+  if (replica.view!.fallback !== undefined) advanceCommit(replica, role);
   let again = false;
   for (const peer of role.peers.values()) {
     const late = nowMs - peer.lastHeardMs >= resendAfterMs;

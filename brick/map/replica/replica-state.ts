@@ -2,6 +2,7 @@ import type { Branches } from "../../cluster/branches.ts";
 import type { ClusterState, Point, ShardRecord } from "../../cluster/cluster-state.ts";
 import type { Flattening } from "../../cluster/flattening.ts";
 import type { SpaceInView } from "../../cluster/placement/full-bricks.ts";
+import type { FallbackNote } from "../../cluster/records/fallback.ts";
 import type { GrainRange } from "../../cluster/records/restore.ts";
 import type { LinkedSet } from "../../memory/linked-set.ts";
 import type { NumberMap } from "../../memory/number-map.ts";
@@ -104,6 +105,10 @@ export interface ReplicaEffects {
   wakeAfter(shard: number, delayMs: number): void;
   /** If the replica is in no view, lets it join the shard's current one. */
   rejoin(replica: Replica): void;
+  /** Submits the note to the cluster state. Whatever the outcome, the replica is woken after it. */
+  submit(note: FallbackNote, done: () => void): void;
+  /** See `lostFences` in fallback.ts. */
+  lostFences(replica: Replica): { branch: number; epoch: number; generation: number }[];
   /** Called before a replica is emptied because its shard has gone on from `forkOp` without it. */
   discardsFork(replica: Replica, forkOp: number): void;
   counters: MapCounters;
@@ -185,6 +190,10 @@ export interface Primary {
    * commit together with the entries that correct their chunk locations.
    */
   hintedOp: number;
+  /** Fences up to this op have taken effect, although a fallback delays their commit. */
+  effectiveOp: number;
+  /** True while a note about the fallback is on its way to the cluster state. */
+  isNoting: boolean;
   /** Entries up to this op are durable on the primary itself. */
   durableOp: number;
   /** True once the log record that makes this brick the view's primary is durable. */

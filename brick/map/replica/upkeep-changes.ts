@@ -2,6 +2,7 @@ import { assert } from "../../assert.ts";
 import { replicasOf } from "../../cluster/cluster-state.ts";
 import { isTooOld } from "../../cluster/epochs.ts";
 import { mergedGeneration } from "../../cluster/flattening.ts";
+import { currentFallback } from "../../cluster/records/fallback.ts";
 import {
   type DroppedKey,
   type Hint,
@@ -14,7 +15,7 @@ import {
 import { isUpToDate } from "./look-up.ts";
 import { isGrainChanging } from "./pending-changes.ts";
 import { hasPipelineSlot, propose } from "./primary.ts";
-import type { Replica } from "./replica-state.ts";
+import type { Primary, Replica } from "./replica-state.ts";
 import { leadingRole } from "./requests.ts";
 
 /**
@@ -32,13 +33,20 @@ export function isLeadConfirmed(replica: Replica): boolean {
   return [...role.peers.values()].every((peer) => peer.acked);
 }
 
+/** Records that nothing reads can wait, so their removal must not outdate a fallback. */
+function droppingRole(replica: Replica): Primary | null {
+  const role = leadingRole(replica);
+  if (role === null || currentFallback(replica.view!) !== undefined) return null;
+  return hasPipelineSlot(replica, role) ? role : null;
+}
+
 /** Unmaps whole grains that no volume or snapshot reads. False if the caller must retry later. */
 export function proposeUnmap(
   replica: Replica,
   run: { branch: number; grain: number; grainCount: number },
 ): boolean {
-  const role = leadingRole(replica);
-  if (role === null || !hasPipelineSlot(replica, role)) return false;
+  const role = droppingRole(replica);
+  if (role === null) return false;
   propose(replica, role, { ...run, kind: "unmap" }, () => {});
   return true;
 }
@@ -49,8 +57,8 @@ export function proposeDrop(
   branch: number,
   dropped: readonly DroppedKey[],
 ): boolean {
-  const role = leadingRole(replica);
-  if (role === null || !hasPipelineSlot(replica, role)) return false;
+  const role = droppingRole(replica);
+  if (role === null) return false;
   propose(replica, role, { kind: "drop", branch, dropped }, () => {});
   return true;
 }
@@ -60,6 +68,8 @@ export function mayProposeMerged(replica: Replica, branch: number): boolean {
   const role = leadingRole(replica);
   if (role === null || !isLeadConfirmed(replica) || role.preserving.has(branch)) return false;
   const { effects, view } = replica;
+  // A replica that the shard falls back to would lack the records that have replaced the origins.
+  if (view!.fallback !== undefined) return false;
   return hasPipelineSlot(replica, role) && effects.spaceIn(replicasOf(view!)) === "space";
 }
 

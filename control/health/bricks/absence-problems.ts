@@ -22,7 +22,7 @@ import {
   wallOf,
 } from "../health-input.ts";
 import { copyHindrance, copyProgress } from "../jobs.ts";
-import { downBricks } from "../safety.ts";
+import { downBricks, olderReplicas } from "../safety.ts";
 import { lacksSpace } from "../space-problems.ts";
 import { type CopyLimit, repairLimit } from "../volumes/copy-limit.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
@@ -83,7 +83,7 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
     what: isPlanned ? `${named} ${were} stopped` : `${named} ${isAre(numbers.length)} down`,
     sinceMs: wallOf(facts, sinceMs),
     doing: [...serviceTexts(state, numbers), waits].join("; "),
-    advice: `${revive}; ${giveUpText(state, numbers)}`,
+    advice: `${revive}; ${giveUpText(facts, numbers)}`,
     isCause: causesOf(numbers),
     because: numbers.map(latencyOf),
   };
@@ -107,11 +107,13 @@ function serviceTexts(state: ClusterState, numbers: readonly number[]): string[]
   ];
 }
 
-function giveUpText(state: ClusterState, numbers: readonly number[]): string {
+function giveUpText({ state, wallMs }: HealthInput, numbers: readonly number[]): string {
   const unserved = state.shards.filter((shard) => liveMembers(state, shard).length === 0);
   if (unserved.length > 0) {
     const needed = "without it, some data cannot be reached";
     const [number] = numbers as [number];
+    const behind = unserved.filter((shard) => olderReplicas(state, shard).length > 0);
+    if (behind.length > 0) return missedWritesText(state, behind, numbers, wallMs);
     const isOnlyOne = numbers.length === 1 && downBricks(state).length === 1;
     if (!isOnlyOne || !unserved.every((shard) => mayGoOnWithout(state, shard, number)))
       return `${needed}; for a brick that cannot come back, see docs/guides/disaster-recovery.md`;
@@ -121,10 +123,26 @@ function giveUpText(state: ClusterState, numbers: readonly number[]): string {
   return `if it cannot come back: \`endisk brick remove ${numbers[0]} --lost\``;
 }
 
+/** A current fallback ends the wait within a second, unless it lacks the very last write. */
+function missedWritesText(
+  state: ClusterState,
+  shards: readonly ShardRecord[],
+  down: readonly number[],
+  wallMs: number,
+): string {
+  const bricks = [...new Set(shards.flatMap((shard) => olderReplicas(state, shard)))];
+  const fallbacks = shards.map(({ fallback }) => fallback!);
+  const has = bricks.length === 1 ? "has" : "have";
+  const missed = fallbacks.some(({ isOutdated }) => isOutdated) ? has : "may have";
+  const time = durationText(wallMs - Math.min(...fallbacks.map(({ sinceMs }) => sinceMs)));
+  const [it, number] = down.length === 1 ? ["it", down[0]] : ["they", "NUMBER"];
+  return `${bricksText(bricks)} ${missed} missed writes in the last ${time}; only if ${it} cannot come back, \`endisk brick remove ${number} --lost --accept-loss\` goes on without those writes`;
+}
+
 /**
  * Whether an unserved shard waits for this brick, although running bricks had its oldest view's
- * records and each view's log. A power cut may have damaged only their last write. The state does
- * not tell whether they still have the rest.
+ * records and each view's log. Their logs are damaged, and the state does not tell how much
+ * they still have.
  */
 function mayGoOnWithout(state: ClusterState, shard: ShardRecord, number: number): boolean {
   if (!holdsReplica(shard, number)) return false;

@@ -33,7 +33,8 @@ export function shardEvents(
     if (old.primary !== now.primary) counts.add(led(before, old, now));
     counts.addDamage(old, now);
   }
-  if (command.type === "changeView" && command.recovery) counts.add(recovered);
+  if (command.type === "changeView" && command.recovery)
+    counts.add(recovered[command.fallsBack ?? "merged"]);
   return counts.events();
 }
 
@@ -85,7 +86,15 @@ class Counts {
 const available = onMap("shards_available", "available again");
 const whole = onMap("shards_healthy", "with enough complete replicas again");
 const short = onMap("shards_degraded", "with fewer complete replicas up than wanted", "warning");
-const recovered = onMap("shards_recovered", "recovered by merging the remaining replicas");
+const recovered = {
+  merged: onMap("shards_recovered", "recovered by merging the remaining replicas"),
+  current: onMap("shards_recovered", "recovered from a replica that has missed no write"),
+  outdated: onMap(
+    "shards_recovered",
+    "recovered from an older replica, without the writes that it has missed",
+    "critical",
+  ),
+};
 
 function unavailable(after: ClusterState, shard: ShardRecord): ShardEvent {
   const away = shard.members.filter((number) => !isReachable(brickOf(after, number)));

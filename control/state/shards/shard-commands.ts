@@ -12,9 +12,17 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { pinsOfShard, replicasWithPins } from "../../../brick/cluster/placement/pins.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
+import { currentFallback, fallbackStartsMax } from "../../../brick/cluster/records/fallback.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
-import { brickNumber, type CommandIn, counter, leaderCommand } from "../command-row.ts";
+import {
+  brickNumber,
+  type CommandIn,
+  counter,
+  leaderCommand,
+  plainCommand,
+} from "../command-row.ts";
+import { afterFallingBack, nextFallback, outdated } from "./fallbacks.ts";
 
 /**
  * The most earlier views that a shard remembers for recovery (its `chain`). Beyond this, the second
@@ -41,6 +49,22 @@ export const shardCommands = {
     released: z.boolean(),
     /** True if this ends a recovery: the new primary has durably merged the earlier views' logs. */
     recovery: z.boolean(),
+    /** Set if that recovery goes on with one replica of the shard's fallback instead. */
+    fallsBack: z.enum(["current", "outdated"]).optional(),
+  }),
+  /** A primary says where the log ends that the fallback must have, or that it is outdated. */
+  noteFallback: plainCommand(noteFallback, {
+    shard: counter,
+    view: counter,
+    logEnd: z
+      .object({
+        op: counter,
+        starts: z
+          .array(z.object({ view: counter, lastOp: counter }))
+          .max(fallbackStartsMax)
+          .readonly(),
+      })
+      .nullable(),
   }),
   setTransfer: leaderCommand(setTransfer, { shard: counter, view: counter, transfer: z.boolean() }),
   /** A brick found that its replica of the shard is damaged. */
@@ -147,6 +171,7 @@ function changeView(state: ClusterState, command: CommandOf<"changeView">): Appl
   };
   const chain = nextChain(shard, next, replicasNow(state)(command.shard));
   const awaited = awaitedAfter(state, command.shard, next, chain);
+  const fallback = chain.length > 0 && nextFallback(state, command.shard, next, command);
   const record: ShardRecord = {
     ...next,
     transfer: candidates.length > 0 && command.transfer,
@@ -156,8 +181,29 @@ function changeView(state: ClusterState, command: CommandOf<"changeView">): Appl
     interrupted: false,
     ...(awaited.length > 0 && { awaited }),
     ...(shard.restartedIn !== undefined && { restartedIn: shard.restartedIn }),
+    ...(fallback && { fallback }),
+    ...((shard.hasFallenBack || command.fallsBack) && { hasFallenBack: true }),
   };
-  return done(withShard(state, command.shard, record), view);
+  const after = withShard(state, command.shard, record);
+  if (command.fallsBack === undefined) return done(after, view);
+  return done(afterFallingBack(after, command.shard, command.fallsBack === "outdated"), view);
+}
+
+function noteFallback(state: ClusterState, command: CommandOf<"noteFallback">): Applied {
+  const { shard: number, view, logEnd } = command;
+  const shard = state.shards[number];
+  if (shard === undefined) return unknownShard(state, number);
+  if (shard.view !== view) return staleView(state, number, shard, view);
+  // Once the primary was down or damaged, a recovery may rely on the fallback as it is.
+  if (!isLed(state, shard) || shard.interrupted || isDamaged(shard, shard.primary)) {
+    return refuse(state, "stale", `view ${view} of shard ${number} has lost its primary`);
+  }
+  const known = currentFallback(shard);
+  if (known === undefined || (logEnd !== null && known.logEnd !== undefined)) {
+    return refuse(state, "no_change", `the fallback of shard ${number} needs no note`);
+  }
+  const fallback = logEnd === null ? outdated(known) : { ...known, logEnd };
+  return done(withShard(state, number, { ...shard, fallback }));
 }
 
 function setTransfer(state: ClusterState, command: CommandOf<"setTransfer">): Applied {
@@ -219,6 +265,7 @@ function wrongStep(
   command: CommandOf<"changeView">,
 ): string | null {
   const { primary, members, candidates, completed, released } = command;
+  if (command.fallsBack !== undefined) return "only a recovery falls back";
   for (const number of completed) {
     if (shard.candidates.includes(number) && !isDamaged(shard, number)) continue;
     return `brick ${number} is no undamaged candidate of that view, so it cannot have completed in it`;
@@ -255,7 +302,10 @@ function wrongRecovery(
   if (!holdsReplica(shard, primary)) {
     return `brick ${primary} is not in the chain; its bricks are ${listed(chainBricks(shard))}`;
   }
-  return null;
+  if (command.fallsBack === undefined) return null;
+  const fallback = command.fallsBack === "current" ? currentFallback(shard) : shard.fallback;
+  if (fallback?.bricks.includes(primary)) return null;
+  return `brick ${primary} has no ${command.fallsBack} replica to fall back to`;
 }
 
 /**

@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { mirrorSettingsDefault } from "../../../brick/cluster/records/mirrors.ts";
-import { reservationType } from "../../../brick/logical-unit/unit-record.ts";
 import type { Command, CommandOf } from "../commands.ts";
 import { selectorId } from "../schedules/selector-commands.ts";
 import { announcement, exampleRepository, facts, uuid } from "./test-cluster.ts";
+import { unitChanges } from "./unit-changes.ts";
 
 /** Example commands of every type: valid for a small cluster, or with edge and invalid values. */
 
@@ -221,6 +221,15 @@ const examples: Examples = {
     },
   ],
   restartShard: [{ type: "restartShard", shard: 0 }],
+  noteFallback: [
+    { type: "noteFallback", shard: 0, view: 2, logEnd: null },
+    {
+      type: "noteFallback",
+      shard: 0,
+      view: 2,
+      logEnd: { op: 1, starts: [{ view: 1, lastOp: 0 }] },
+    },
+  ],
   markDamaged: [{ type: "markDamaged", shard: 0, view: 1, brick: 1 }],
   beginGc: [{ type: "beginGc", expect: 0 }],
   checkGc: [{ type: "checkGc", epoch: 1, shards: 4 }],
@@ -457,7 +466,7 @@ const examples: Examples = {
   removeApiToken: [{ type: "removeApiToken", name: "backup" }],
   setCertificate: [{ type: "setCertificate", chain: "PEM", sealedKey: "ab" }],
   removeUser: [{ type: "removeUser", user: "ada" }],
-  changeUnit: unitChanges().map((change) => ({
+  changeUnit: unitChanges(host, nexus).map((change) => ({
     type: "changeUnit",
     uuid: exampleVolume.uuid,
     change,
@@ -554,43 +563,4 @@ function slotsIn(value: object): Slot[] {
     const inside = typeof inner === "object" && inner !== null ? slotsIn(inner) : [];
     return key === "type" ? inside : [{ within, key }, ...inside];
   });
-}
-
-function unitChanges(): CommandOf<"changeUnit">["change"][] {
-  const reserve = {
-    type: "reserveOut",
-    nexus,
-    reservation: null,
-    key: "0000000000000001",
-    actionKey: "0000000000000001",
-    aptpl: true,
-    allTargetPorts: true,
-    initiatorPorts: [],
-    move: null,
-  } as const;
-  const reservation = reservationType.writeExclusive;
-  const to = { initiatorPort: `${host},i,0x00023d000002`, targetPort: 2 };
-  return [
-    { ...reserve, action: "registerAndIgnore" },
-    { ...reserve, action: "register", initiatorPorts: [to.initiatorPort] },
-    { ...reserve, action: "reserve", reservation },
-    { ...reserve, action: "release", reservation },
-    { ...reserve, action: "preemptAndAbort", reservation },
-    { ...reserve, action: "registerAndMove", move: { to, unregister: true } },
-    { ...reserve, action: "clear" },
-    { type: "reserve6", nexus },
-    { type: "release6", nexus },
-    { type: "nexusLost", nexus },
-    { type: "reset", nexus },
-    { type: "clearTaskSet", nexus },
-    {
-      type: "setMode",
-      nexus,
-      mode: { descriptorSense: true, writeProtected: false, taskAborted: true },
-    },
-    { type: "sanitizeStart", nexus, allowUnrestrictedExit: true, method: "crypto" },
-    { type: "sanitizeProgress", progress: 100 },
-    { type: "sanitizeEnd", ok: false },
-    { type: "sanitizeExitFailure", nexus },
-  ];
 }

@@ -15,10 +15,6 @@ test("with five bricks, only a rescue reads an outdated replica", async () => {
   await checkOutdatedReplica(await SimCluster.start({ bricks: 5, ...oneShardEach }));
 });
 
-test("with two bricks and a witness, only a rescue reads an outdated replica", async () => {
-  await checkOutdatedReplica((await startWithWitness()).cluster);
-});
-
 test("a shutdown that begins with the witness leaves both replicas current", async () => {
   for (const first of [1, 2]) {
     const { cluster, witness } = await startWithWitness();

@@ -61,7 +61,7 @@ test("the machine that missed writes never serves old data, with the witness as 
   assert.ok(status.ok && !status.value.health.dataIsSafe);
   const [{ what, severity, advice }] = status.value.health.problems as [Problem];
   assert.deepEqual([what, severity], ["brick 2 is down", "critical"]);
-  assert.match(advice, /without it, some data cannot be reached/);
+  assert.match(advice, /brick 1 has missed writes/);
   await restart(cluster, b);
   await cluster.disk.verify({ through: a });
 });

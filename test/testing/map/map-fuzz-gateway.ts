@@ -1,7 +1,11 @@
 import { strict as check } from "node:assert";
 import { chunkKey } from "../../../brick/chunk/key.ts";
 import { noOwner } from "../../../brick/chunk/owner.ts";
-import { grainsPerShardRun, type Point } from "../../../brick/cluster/cluster-state.ts";
+import {
+  grainsPerShardRun,
+  type Point,
+  type VolumeRecord,
+} from "../../../brick/cluster/cluster-state.ts";
 import type { GroupPart } from "../../../brick/map/messages/group.ts";
 import { encodeMapGroup, mapGroupMessage } from "../../../brick/map/messages/group-messages.ts";
 import {
@@ -40,6 +44,7 @@ export interface FuzzWorld {
   readonly volumes: {
     /** For each existing snapshot, the layers (branch and generation) that a read goes through. */
     snapshotReaders(): readonly (readonly Point[])[];
+    attach(volume: VolumeRecord, epoch: number): void;
   };
 }
 
@@ -123,6 +128,7 @@ export class FuzzGateway {
     this.#ask(shard, mapFenceMessage, body, (bytes) => {
       const reply = bytes === null ? null : decodeMapReply(bytes);
       if (reply?.status === "ok") {
+        this.#world.histories[shard]!.noteFenced(branch, epoch, 0);
         this.#fenced.add(shard);
         this.#lookUp(shard);
       } else if (reply?.status === "fenced") this.#refused();
@@ -138,8 +144,7 @@ export class FuzzGateway {
       const reply = bytes === null ? null : decodeMapReply(bytes);
       if (reply?.status === "fenced") this.#refused();
       if (reply?.status !== "ok") return;
-      const begun = this.#world.histories[shard]!.generationOf(branch);
-      check.ok(begun >= generation, `shard ${shard} has not begun generation ${generation}`);
+      this.#world.histories[shard]!.noteFenced(branch, epoch, generation);
     });
   }
 

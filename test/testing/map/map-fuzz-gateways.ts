@@ -74,5 +74,6 @@ export class FuzzGateways {
     this.#gateways.push(
       new FuzzGateway(this.#fuzz, this.#platform, this.#calls, prng, epoch, points),
     );
+    this.#fuzz.volumes.attach(volume, epoch);
   }
 }

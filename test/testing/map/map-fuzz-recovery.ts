@@ -38,7 +38,8 @@ export async function tryRecovery(
   if (record.view !== view || reports.size === 0) return false;
   const everyoneReported = chainBricks(record).every((brick) => reports.has(brick));
   const chain = [...record.chain, record];
-  const plan = deps.planner()?.planMerge({ chain, reports, everyoneReported, damaged: [] });
+  const { fallback, damaged } = record;
+  const plan = deps.planner()?.planMerge({ chain, reports, everyoneReported, damaged, fallback });
   if (plan === undefined) return false;
   if (!plan.ok) {
     check.ok(!everyoneReported, `no union of all: ${plan.reason}`);
@@ -52,6 +53,6 @@ export async function tryRecovery(
     (brick) => brick !== primary && isReachable(brickOf(state, brick)),
   );
   const next = { primary, members: [primary], candidates, transfer: true, completed: [] };
-  const why = { released: false, recovery: true };
+  const why = { released: false, recovery: true, fallsBack: plan.fallsBack };
   return deps.decide({ type: "changeView", shard, expect: view, ...next, ...why });
 }

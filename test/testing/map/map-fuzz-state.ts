@@ -12,7 +12,7 @@ export function firstState(dials: Dials): ClusterState {
     clusterId: "00".repeat(16),
     shardCount: dials.shards,
     shardSpan: 1,
-    level: 1,
+    level: 2,
     ...facts(1, 1),
   });
   const run = (command: Command) => {

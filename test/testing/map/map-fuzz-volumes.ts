@@ -176,6 +176,12 @@ export class FuzzVolumes {
     this.#change({ volumes, snapshots });
   }
 
+  /** Records a new gateway's epoch, from which a shard that falls back makes its fence again. */
+  attach({ uuid }: VolumeRecord, epoch: number): void {
+    const attachment = { brick: 0, boot: 0, epoch };
+    this.#change({ attachments: { ...this.#state().attachments, [uuid]: attachment } });
+  }
+
   /** Abandons all pending snapshots. */
   endAllCuts(): void {
     this.#change({ pendingSnapshots: {} });

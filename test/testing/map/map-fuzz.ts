@@ -134,6 +134,7 @@ export class MapFuzz implements FuzzWorld {
       (node) => {
         slot.starting = false;
         slot.node = node;
+        node.map.submit = async (note) => this.world.after(5, () => this.#decide(note));
         slot.silentSinceMs = 0;
         const behind = this.#prng.between(0, statesBehindMax);
         this.#tell(node, this.#states[Math.max(0, this.#states.length - 1 - behind)]!);

@@ -31,6 +31,8 @@ interface Version {
 interface BranchHistory {
   epoch: number;
   generation: number;
+  /** The newest fence that was answered. With a fallback, it commits later or is made again. */
+  readonly answered: { epoch: number; generation: number };
   /** For each snapshot, in order: the generation that it started, and the log entry's op. */
   readonly cuts: { readonly generation: number; readonly op: number }[];
   readonly grains: Map<number, Version[]>;
@@ -112,6 +114,9 @@ export class ShardHistory {
     }
     if (sequence > 0) {
       check.equal(epoch, branch.epoch, `op ${op} of epoch ${epoch} landed under ${branch.epoch}`);
+      check.ok(epoch >= branch.answered.epoch, `op ${op} has passed a fence`);
+      const isBehind = branch.generation < branch.answered.generation;
+      check.ok(!isBehind || kind === "cancel", `op ${op} has passed the start of a generation`);
       const name = `${epoch}.${sequence}`;
       check.equal(this.#settled.get(name), undefined, `sequence ${name} came to two ends`);
       const grains = changesOf(entry).flatMap(({ grain, grainCount }) =>
@@ -132,10 +137,17 @@ export class ShardHistory {
     }
   }
 
+  noteFenced(branch: number, epoch: number, generation: number): void {
+    const { answered } = this.#branch(branch);
+    answered.epoch = Math.max(answered.epoch, epoch);
+    answered.generation = Math.max(answered.generation, generation);
+  }
+
   #branch(branch: number): BranchHistory {
     let history = this.#branches.get(branch);
     if (history === undefined) {
-      history = { epoch: 0, generation: 1, cuts: [], grains: new Map() };
+      const answered = { epoch: 0, generation: 0 };
+      history = { epoch: 0, generation: 1, answered, cuts: [], grains: new Map() };
       this.#branches.set(branch, history);
     }
     return history;

@@ -1,0 +1,57 @@
+import {
+  type ClusterState,
+  replicasOf,
+  type ShardView,
+} from "../../../brick/cluster/cluster-state.ts";
+import { volumesIn } from "../../../brick/cluster/losses.ts";
+import { domainCount } from "../../../brick/cluster/placement/failure-domain.ts";
+import type { Fallback } from "../../../brick/cluster/records/fallback.ts";
+import { withoutBackupsOf } from "../backups/backup-snapshots.ts";
+import { withNewEpoch } from "../mirrors/mirror-rules.ts";
+import { kept } from "../tables.ts";
+
+/** How the cluster state keeps a shard's fallback (brick/cluster/records/fallback.ts). */
+
+/** The fallback of a shard whose next view is not fully replicated. */
+export function nextFallback(
+  state: ClusterState,
+  number: number,
+  next: ShardView,
+  { recovery, fallsBack }: { recovery: boolean; fallsBack?: string | undefined },
+): Fallback | undefined {
+  const { view, members, damaged, fallback } = state.shards[number]!;
+  if (state.level < 2) return undefined;
+  // A merge may end anywhere.
+  if (recovery) return fallback && (fallsBack === "current" ? fallback : outdated(fallback));
+  const bricks = members.filter((brick) => !damaged.includes(brick));
+  const isLeft = domainCount(state, replicasOf(next)) === 1 && domainCount(state, bricks) > 1;
+  return isLeft ? { view, bricks, sinceMs: state.wallTimeMs } : fallback;
+}
+
+export function outdated({ view, bricks, sinceMs }: Fallback): Fallback {
+  return { view, bricks, sinceMs, isOutdated: true };
+}
+
+/**
+ * Ends what relies on the views that a shard has left behind. A snapshot that is being taken may
+ * have begun its generation there. If they had writes, so do gateways' caches, the bases of
+ * incremental backups, and the bookmarks of mirrors.
+ */
+export function afterFallingBack(state: ClusterState, shard: number, isLoss: boolean) {
+  const uuids = new Set(volumesIn(state, [shard]).map(({ uuid }) => uuid));
+  const pendingSnapshots = kept(state.pendingSnapshots, ({ volumes }) =>
+    Object.keys(volumes).every((uuid) => !uuids.has(uuid)),
+  );
+  let after: ClusterState = { ...state, pendingSnapshots };
+  if (!isLoss) return after;
+  for (const uuid of uuids) {
+    after = { ...withoutBackupsOf(after, uuid), backupSchedules: after.backupSchedules };
+  }
+  const detached = new Set(uuids);
+  for (const mirror of Object.values(state.mirrors)) {
+    if (!mirror.members.some(({ uuid }) => uuids.has(uuid))) continue;
+    after = withNewEpoch(after, { ...mirror, mayHaveReverted: true }, undefined);
+    for (const { uuid } of mirror.members) detached.add(uuid);
+  }
+  return { ...after, attachments: kept(after.attachments, (_held, uuid) => !detached.has(uuid)) };
+}

@@ -1,0 +1,163 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { isUpToDate } from "../../../brick/map/replica/look-up.ts";
+import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { isReady } from "../testing/busy-host.ts";
+import { eventTexts, problemsAt } from "../testing/status.ts";
+
+/** Two machines and a witness: one machine goes on alone, and then only the other one runs. */
+
+const witness = 3;
+const pauseMsMax = 15_000;
+
+async function start(): Promise<SimCluster> {
+  const cluster = await SimCluster.start({ bricks: 2, gcEveryMs: 2000 });
+  await cluster.join({ witness: true });
+  await cluster.until(() => cluster.state.bricks[witness]!.voter);
+  await cluster.disk.scatter({}, 8);
+  await cluster.run(1000);
+  await cluster.settled();
+  await cluster.disk.writeText(1, 1, "old");
+  return cluster;
+}
+
+/** Cuts the power of all, and starts only this brick and the witness. */
+async function restartOnly(cluster: SimCluster, brick: BrickNumber): Promise<void> {
+  cluster.crash(...cluster.nodes.keys());
+  await cluster.boot(brick, witness);
+  await cluster.until(() => cluster.isLeased(brick) && cluster.isDown(3 - brick));
+}
+
+async function assertServes(cluster: SimCluster, brick: BrickNumber): Promise<void> {
+  const { clock } = cluster.world;
+  const startMs = clock.nowMs;
+  await restartOnly(cluster, brick);
+  for (const disk of cluster.disks.values()) await disk.verify({ through: brick, retry: true });
+  assert.ok(clock.nowMs - startMs < pauseMsMax, `${clock.nowMs - startMs} ms`);
+}
+
+async function assertWaits(cluster: SimCluster, brick: BrickNumber): Promise<void> {
+  await restartOnly(cluster, brick);
+  assert.equal(await cluster.answerTo(cluster.disk.askRead(brick, 1), 5000), null);
+}
+
+test("two machines come back from a shutdown with the one that stopped first", async () => {
+  for (const [first, last] of [
+    [1, 2],
+    [2, 1],
+  ] as const) {
+    const cluster = await start();
+    for (const brick of [first, last]) {
+      await cluster.stop(brick);
+      await cluster.run(3000);
+    }
+    await assertServes(cluster, first);
+    await cluster.disk.scatter({ through: first }, 8);
+    await cluster.bringBack(last);
+    await cluster.poll(() => isReady(cluster));
+    await assertServes(cluster, last);
+  }
+});
+
+test("after a power cut the machines serve in turn, as long as hosts only read", async () => {
+  const cluster = await start();
+  for (const brick of [1, 2, 2, 1, 2]) await assertServes(cluster, brick);
+  await cluster.bringBack(1);
+  assert.ok(cluster.state.shards.every(({ fallback }) => fallback === undefined));
+  assert.deepEqual(
+    cluster.logLines.filter((line) => /gone on without/.test(line)),
+    [],
+  );
+  await assertServes(cluster, 1);
+});
+
+test("garbage collection frees space on one machine, and does not outdate the other", async () => {
+  const cluster = await start();
+  await cluster.volume("garbage", { filledGrains: 32 });
+  await cluster.takeDown(1);
+  await cluster.disk.verify({ through: 2, retry: true });
+  const usedBytes = () => cluster.node(2).store.space().usedBytes;
+  const before = usedBytes();
+  await cluster.destroyVolume("garbage");
+  cluster.disks.delete("garbage");
+  await cluster.poll(() => usedBytes() <= before - 32 * grainBytes);
+  assert.ok(cluster.state.shards.every(({ fallback }) => fallback && !fallback.isOutdated));
+  await assertServes(cluster, 1);
+});
+
+test("a snapshot that the returning machine has missed keeps its content", async () => {
+  const cluster = await start();
+  await cluster.takeDown(1);
+  await cluster.clone("copy");
+  await restartOnly(cluster, 1);
+  await cluster.disk.scatter({ through: 1, retry: true }, 8);
+  await cluster.disks.get("copy")!.verify({ through: 1 });
+});
+
+test("a write that was never answered stays as it was read, whichever machine has it", async () => {
+  for (const isRead of [true, false]) {
+    const cluster = await start();
+    const { primary } = cluster.disk;
+    const other = 3 - primary;
+    // Only the primary logs the write.
+    cluster.hold(primary, other);
+    cluster.disk.askWrite(primary, 1, "unanswered");
+    await cluster.run(20);
+    cluster.crash(...cluster.bricks);
+    cluster.heal();
+    const [first, second] = isRead ? [primary, other] : [other, primary];
+    await restartOnly(cluster, first);
+    const read = await cluster.disk.readText(first, 1);
+    assert.equal(read, isRead ? "unanswered" : "old");
+    if (isRead) await assertWaits(cluster, second);
+    else await assertServes(cluster, second);
+  }
+});
+
+test("a read waits until the cluster state knows where the inherited log ends", async () => {
+  const cluster = await start();
+  await cluster.run(100);
+  const { map } = cluster.node(2);
+  const { submit } = map;
+  map.submit = async () => {};
+  await cluster.takeDown(1);
+  await cluster.run(1000);
+  assert.deepEqual(map.led().filter(isUpToDate), []);
+  map.submit = submit;
+  await cluster.disk.verify({ through: 2, retry: true });
+});
+
+test("a write waits until the cluster state knows that the other machine misses it", async () => {
+  const cluster = await start();
+  await cluster.takeDown(1);
+  await cluster.disk.verify({ through: 2, retry: true });
+  const { map } = cluster.node(2);
+  const { submit } = map;
+  map.submit = async () => {};
+  const write = cluster.disk.askWrite(2, 1, "new");
+  assert.equal(await cluster.answerTo(write, 1000), null);
+  map.submit = submit;
+  assert.equal(await cluster.answerTo(write, 1000), "good");
+});
+
+test("a machine that has missed a write waits, and status says what it would cost to go on", async () => {
+  const cluster = await start();
+  await cluster.takeDown(1);
+  const before = cluster.disk.expectIn(volumeName);
+  await cluster.disk.writeText(2, 1, "new");
+  await cluster.clone("copy");
+  await assertWaits(cluster, 1);
+  const [problem] = await problemsAt(cluster, 1);
+  assert.match(problem!.advice, /brick 1 has missed writes.*brick remove 2 --lost --accept-loss/);
+
+  const remove = "POST /v1/bricks/{number}/remove";
+  const refusal = await cluster.refusal(remove, { number: 2, lost: true });
+  assert.match(refusal, /what was written to disk0, copy since.*--accept-loss$/);
+  await cluster.api(remove, { number: 2, lost: true, acceptLoss: true });
+  await before.verify({ through: 1, retry: true });
+  const copy = before.expectIn("copy");
+  await before.scatter({ through: 1, retry: true }, 8);
+  await copy.verify({ through: 1, retry: true });
+  assert.match(eventTexts(cluster, "shards_recovered").join(), /without the writes/);
+});
