@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { GiB } from "../sizes.ts";
+import { GiB, grainBytes } from "../sizes.ts";
 import { backUpVolume } from "./backup-run.ts";
 import { fanOut } from "./digest.ts";
 import { hasBit } from "./page.ts";
+import { prune, pruneNow } from "./prune.ts";
 import { liveBitsOf } from "./removal-list.ts";
 import { Repository } from "./repository.ts";
 import { removeBackup } from "./retention.ts";
@@ -53,4 +54,31 @@ test("an unused page is listed although most of its pack is in use", async () =>
   await scene.prunes(repository, 1);
   const lists = await repository.removalLists();
   assert.equal(lists.flatMap(({ list }) => Object.keys(list!.pages)).length, 1);
+});
+
+test("more partly used packs than one list holds are freed by several lists", async () => {
+  for (const isNow of [false, true]) {
+    const scene = new BackupScene();
+    const repository = await scene.create();
+    const deps = scene.deps(repository);
+    for (const seed of [1, 2, 3, 4, 5]) {
+      const volume = new MemoryVolume(seed);
+      const backUp = () =>
+        backUpVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
+      for (const grain of [0, 1, 2, 3]) volume.writeRandom(grain);
+      const { name } = await backUp();
+      for (const grain of [0, 1, 2]) volume.writeRandom(grain);
+      await backUp();
+      await removeBackup(repository, name);
+    }
+    let freedBytes = 0;
+    for (const step of isNow ? [pruneNow] : [prune, prune]) {
+      scene.wallMs += 25 * 3_600_000;
+      freedBytes += (await step({ repository, random: scene.random, listPacksMax: 2 })).freedBytes;
+    }
+    assert.ok(freedBytes >= 5 * 3 * grainBytes);
+    for (const { list } of await repository.removalLists()) {
+      assert.ok(Object.keys({ ...list!.blocks, ...list!.pages }).length <= 2);
+    }
+  }
 });

@@ -26,8 +26,8 @@ import { findUsage, type UsedPlaces } from "./used-places.ts";
  * Garbage collection of a repository. Any number of clusters may back up and prune concurrently,
  * without locks, so unused data is freed in two steps, at least a day apart:
  *
- * 1. A prune writes a removal list of locations that no backup uses, and that are worth freeing.
- * 2. A later prune frees the locations on that list that are still unused.
+ * 1. A prune writes removal lists of locations that no backup uses, and that are worth freeing.
+ * 2. A later prune frees the locations on those lists that are still unused.
  *
  * A backup run reads all lists right before it publishes, and uploads again any of its blocks that
  * are listed. A backup published before it could see a list is visible by the time of step 2. A
@@ -44,12 +44,17 @@ const graceMs = 24 * hour;
 const unfinishedMsMax = 30 * 24 * hour;
 /** Removal lists are kept this long, so that even an idle dedup cache sees them (backup-run.ts). */
 const listMsMax = 90 * 24 * hour;
-const folders = ["blocks", "pages"] as const;
+/** A pack takes up to 220 bytes of a removal list, which must stay well below `objectBytesMax`. */
+const listPacksMaxDefault = 50_000;
+/** Pages go first: if a crash leaves only some lists, no unlisted page may name a listed block. */
+const folders = ["pages", "blocks"] as const;
 
 export interface PruneDeps {
   readonly repository: Repository;
   /** Returns cryptographically random bytes, which are used in object names. */
   random(bytes: number): Buffer;
+  /** The most packs on one removal list. A prune writes as many lists as it needs. */
+  readonly listPacksMax?: number;
 }
 
 export interface Pruned {
@@ -77,8 +82,9 @@ export async function pruneNow(deps: PruneDeps): Promise<Pruned> {
     });
   }
   try {
-    const { removal } = await listUnused(deps, usage, [], Number.POSITIVE_INFINITY);
-    if (removal !== null) freedBytes += await carryOut(repository, removal, usage);
+    for await (const { removal } of listUnused(deps, usage, [], Number.POSITIVE_INFINITY)) {
+      freedBytes += await carryOut(repository, removal, usage);
+    }
   } catch (error) {
     // Compacting a partly used pack needs space for its replacement.
     if (!(error instanceof StoreError) || error.fault !== "full") throw error;
@@ -111,10 +117,12 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
     running.some((record) => !record?.checkedLists.includes(name));
   const old = lists.filter((list) => isDone(list) && ageMs(list) >= listMsMax && !isAwaited(list));
   const others = lists.filter((list) => !old.includes(list));
-  const { laterBytes } = await listUnused(deps, usage, others, nowMs - graceMs);
-  // Expired removal lists can go only now that the new list has taken over their pack files.
+  let laterBytes = 0;
+  for await (const { bytes } of listUnused(deps, usage, others, nowMs - graceMs))
+    laterBytes += bytes;
+  // Expired removal lists can go only now that the new lists have taken over their pack files.
   for (const list of old) await repository.objects.remove([list.name, freedName(list)]);
-  // The new list also replaces the damaged lists.
+  // The new lists also replace the damaged lists.
   const damaged = found.filter(({ list }) => list === null).map(({ name }) => name);
   await repository.objects.remove(damaged);
   return { freedBytes, laterBytes };
@@ -145,22 +153,16 @@ async function dropAbandoned(repository: Repository, nowMs: number): Promise<voi
 // Step 1: list the unused locations.
 
 /**
- * Writes a list of unused locations in packs that were stored by `storedByMs`. Returns the
- * list, if there are any, and how many bytes it schedules for removal.
+ * Writes lists of the unused locations in packs that were stored by `storedByMs`. Yields each list
+ * once it is stored, with the bytes that it schedules for removal.
  */
-async function listUnused(
-  { repository, random }: PruneDeps,
+async function* listUnused(
+  { repository, random, listPacksMax = listPacksMaxDefault }: PruneDeps,
   { used, backups }: { used: UsedPlaces; backups: readonly string[] },
   others: readonly NamedList[],
   storedByMs: number,
-): Promise<{ removal: NamedList | null; laterBytes: number }> {
-  const list: RemovalList = {
-    version: formatVersions["removal list"],
-    backups: [...backups],
-    blocks: {},
-    pages: {},
-  };
-  let laterBytes = 0;
+): AsyncIterable<{ removal: NamedList; bytes: number }> {
+  const found: { folder: PackFolder; pack: string; kept: string; bytes: number }[] = [];
   for (const folder of folders) {
     // A hostile store may repeat a name without end.
     const packs = new Map<string, number>();
@@ -181,16 +183,19 @@ async function listUnused(
       // Every unused page is listed, or a cache would still trust it when its blocks are gone.
       const kept = isEmpty || folder === "pages" ? live : keptOf(frames, live);
       if (isListed(kept) || (!isEmpty && frames.every((_, slot) => hasBit(kept, slot)))) return;
-      list[folder][pack] = liveBitsText(kept);
-      laterBytes += isEmpty ? sizeBytes : deadBytes(frames, kept);
+      const bytes = isEmpty ? sizeBytes : deadBytes(frames, kept);
+      found.push({ folder, pack, kept: liveBitsText(kept), bytes });
     });
   }
-  if (Object.keys(list.blocks).length + Object.keys(list.pages).length === 0) {
-    return { removal: null, laterBytes };
+  for (let first = 0; first < found.length; first += listPacksMax) {
+    const version = formatVersions["removal list"];
+    const list: RemovalList = { version, backups: [...backups], blocks: {}, pages: {} };
+    const batch = found.slice(first, first + listPacksMax);
+    for (const { folder, pack, kept } of batch) list[folder][pack] = kept;
+    const name = listName(await storeNowOrEarlierMs(repository.objects), random(4));
+    await repository.objects.put(name, [encodeList(list)]);
+    yield { removal: { name, list }, bytes: batch.reduce((sum, { bytes }) => sum + bytes, 0) };
   }
-  const name = listName(await storeNowOrEarlierMs(repository.objects), random(4));
-  await repository.objects.put(name, [encodeList(list)]);
-  return { removal: { name, list }, laterBytes };
 }
 
 const noSlots = Buffer.alloc(packSlotsMax / 8);
