@@ -243,7 +243,8 @@ export class BackupRunner {
         const last = state.backedUp.find(
           (backup) => backup.uuid === uuid && backup.repository === repository,
         );
-        const isThere = last !== undefined && snapshotById(state, last.snapshot) !== undefined;
+        const isThere =
+          last !== undefined && !last.isNoBase && snapshotById(state, last.snapshot) !== undefined;
         const older = isThere ? last.snapshot : "";
         const opened = this.#deps.openSnapshot({ snapshot: id, volume: uuid, older });
         if (opened === null) throw new Error("the snapshot was deleted");

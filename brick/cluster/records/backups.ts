@@ -63,6 +63,8 @@ export interface BackupRunRecord {
   /** A message that says why the backup is blocked and how to fix that. Empty if it is not. */
   readonly fault: string;
   readonly faultSinceMs: number;
+  /** As in `BackedUpRecord`, which inherits it. */
+  readonly isNoBase?: true;
 }
 
 /** The newest backup of a volume in a repository. */
@@ -76,6 +78,8 @@ export interface BackedUpRecord {
   readonly digest: string;
   /** When the snapshot was taken. */
   readonly takenMs: number;
+  /** The snapshot may have reverted since it was read, so the next backup reads everything. */
+  readonly isNoBase?: true;
 }
 
 /** A volume whose last backup run to a repository failed. */

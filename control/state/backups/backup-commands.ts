@@ -421,7 +421,8 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
   const newest = [...new Map(backups.map((backup) => [backup.uuid, backup])).values()].map(
     ({ uuid, digest }) => {
       const takenMs = taken!.volumes[uuid]?.takenMs ?? taken!.takenMs;
-      return { uuid, repository, snapshot, digest, takenMs };
+      const { isNoBase } = run;
+      return { uuid, repository, snapshot, digest, takenMs, ...(isNoBase && { isNoBase }) };
     },
   );
   const fault = command.isCancelled === true ? "" : run.fault;

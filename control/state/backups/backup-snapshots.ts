@@ -1,7 +1,7 @@
-import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { type ClusterState, snapshotById } from "../../../brick/cluster/cluster-state.ts";
 import { type BackupRunRecord, backupSnapshotIds } from "../../../brick/cluster/records/backups.ts";
 import { withoutVolumes } from "../snapshots/schedule-commands.ts";
-import { kept } from "../tables.ts";
+import { kept, withEach } from "../tables.ts";
 
 /**
  * Each backup run takes a snapshot. It is kept while the run reads it, and then as the base of the
@@ -38,6 +38,23 @@ function neededParts({ backupRuns, backedUp }: ClusterState): string[] {
   const runs = Object.values(backupRuns);
   const read = runs.flatMap(({ snapshot, uuids }) => uuids.map((uuid) => snapshot + uuid));
   return [...read, ...backedUp.map(({ snapshot, uuid }) => snapshot + uuid)];
+}
+
+/**
+ * After an accepted loss, a map may be older than the backups that were read from it. A later
+ * backup would skip the reverted grains as unchanged, and so differ from its volume.
+ */
+export function withoutBackupBases(state: ClusterState): ClusterState {
+  if (state.level < 2) return state;
+  const isNoBase = true;
+  return {
+    ...state,
+    backedUp: state.backedUp.map((backup) => ({ ...backup, isNoBase })),
+    backupRuns: withEach(
+      state.backupRuns,
+      (run): BackupRunRecord => (snapshotById(state, run.snapshot) ? { ...run, isNoBase } : run),
+    ),
+  };
 }
 
 /** Forgets the backups of a volume that was destroyed. They stay in their repositories. */

@@ -14,6 +14,7 @@ import {
 import { machineAtStart, rackAtStart } from "../../../brick/cluster/placement/machines.ts";
 import { codeObstacle, uncarriedVolumes } from "../../../brick/cluster/volume-codes.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import { withoutBackupBases } from "../backups/backup-snapshots.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import {
   addingCommand,
@@ -442,7 +443,8 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   const moving = command.force && leavesData(brick);
   const unpinned = withoutPinsOn(state, number);
   const checked = moving ? withLossCheckDue(unpinned) : unpinned;
-  const noted = withoutSecretHolder(checked, number, command.force);
+  const unbased = command.acceptLoss ? withoutBackupBases(checked) : checked;
+  const noted = withoutSecretHolder(unbased, number, command.force);
   const left = withBrick(noted, { ...brick, status: "removed", ...gone, moving });
   // Activate a spare, unless the brick had failed (and was replaced then) or was drained.
   const isLost = brick.status === "up" || brick.status === "down";

@@ -111,6 +111,40 @@ test("an incremental backup reads only the data written since the previous backu
   assert.deepEqual(bytes, [1, 1, 1, 2]);
 });
 
+test("after an accepted loss, one backup reads everything, also if a run was under way", async () => {
+  const accepts = [
+    (cluster: SimCluster) =>
+      cluster.at(2).api("POST /v1/force-quorum", { lost: [1], acceptLoss: true }),
+    (cluster: SimCluster) =>
+      cluster
+        .at(1)
+        .api("POST /v1/bricks/{number}/remove", { number: 2, lost: true, acceptLoss: true }),
+  ];
+  for (const [at, accept] of accepts.entries()) {
+    const { cluster, store } = await startWithStore({ bricks: 2 });
+    await cluster.api("POST /v1/repositories", { name: "offsite", address, brick: 2 - at });
+    for (const grain of [0, 1, 2, 3]) await write(cluster, 1, grain);
+    const untilIdle = () => cluster.until(() => Object.keys(cluster.state.backupRuns).length === 0);
+    const grainsReadByBackup = async () => {
+      const before = store.grainsRead;
+      await startBackup(cluster);
+      await untilIdle();
+      return store.grainsRead - before;
+    };
+    const isUnderWay = at === 1;
+    if (isUnderWay) store.stepMsMax = 10 * second;
+    await (isUnderWay ? startBackup(cluster) : grainsReadByBackup());
+    await cluster.run(second);
+    cluster.dismiss(at + 1);
+    if (isUnderWay) await cluster.until(() => cluster.isDown(2));
+    await accept(cluster);
+    assert.equal(cluster.state.backedUp.length, isUnderWay ? 0 : 1);
+    store.stepMsMax = 20;
+    await untilIdle();
+    assert.deepEqual([await grainsReadByBackup(), await grainsReadByBackup()], [4, 0]);
+  }
+});
+
 test("no snapshot can take the id of the last backup's, and so make the next backup skip data", async () => {
   const { cluster, backups } = await startWithStore();
   await addRepository(cluster);
