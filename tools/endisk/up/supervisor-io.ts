@@ -27,23 +27,23 @@ export class Supervisor {
   readonly #restart: boolean;
   readonly #runtime: MemoryRuntime;
   readonly #log: (line: string) => void;
-  readonly #onGone: (number: number) => void;
+  readonly #onDeath: (number: number, isGone: boolean) => void;
   #stopping = false;
 
   /**
-   * `runtime` applies to each brick's process. `onGone` is called for a brick that will not be
-   * restarted.
+   * `runtime` applies to each brick's process. `onDeath` is told whether the brick is gone, which
+   * means that it will not be restarted.
    */
   constructor(options: {
     restart: boolean;
     runtime: MemoryRuntime;
     log: (line: string) => void;
-    onGone: (number: number) => void;
+    onDeath: (number: number, isGone: boolean) => void;
   }) {
     this.#restart = options.restart;
     this.#runtime = options.runtime;
     this.#log = options.log;
-    this.#onGone = options.onGone;
+    this.#onDeath = options.onDeath;
   }
 
   start(brick: SupervisedBrick): void {
@@ -104,9 +104,10 @@ export class Supervisor {
     if (hopeless || !this.#restart) {
       const why = hopeless ? "" : " (--no-restart)";
       this.#log(`brick ${number} died (${how}); it is not restarted${why}`);
-      this.#onGone(number);
+      this.#onDeath(number, true);
       return;
     }
+    this.#onDeath(number, false);
     const ranMs = performance.now() - child.startedMs;
     child.failures = ranMs >= startedWellMs ? 1 : child.failures + 1;
     const pauseMs = backoffMs(child.failures, restartPauseMsMin, restartPauseMsMax);

@@ -6,6 +6,7 @@ import type { Begin, TakeFault, ToStarter, ToSupervisor } from "./up-messages.ts
 /** Lets the short-lived setup process of `endisk up` control the supervisor process. */
 export class SupervisorLink {
   readonly #started = new Set<number>();
+  readonly #died = new Set<number>();
   readonly #gone = new Set<number>();
   #whenTaken: (fault: TakeFault | null) => void = () => {};
 
@@ -14,7 +15,7 @@ export class SupervisorLink {
       throw new UsageError("--supervised is what `endisk up` gives to a process of its own");
     }
     process.on("message", (message: ToStarter) => {
-      if (message.is === "gone") this.#lose(message.number);
+      if (message.is === "died") this.#noteDeath(message);
       else this.#whenTaken(message.fault);
     });
     process.on("disconnect", () => process.exit(exitCode.failed));
@@ -57,8 +58,15 @@ export class SupervisorLink {
     return !this.#gone.has(number);
   }
 
-  /** Records that a brick is gone. Throws if none is left, rather than wait forever. */
-  #lose(number: number): void {
+  /** The bricks that still run in the process that was first started for them. */
+  unbroken(): number[] {
+    return [...this.#started].filter((number) => !this.#died.has(number));
+  }
+
+  /** Throws if no brick is left, rather than wait forever. */
+  #noteDeath({ number, isGone }: { number: number; isGone: boolean }): void {
+    this.#died.add(number);
+    if (!isGone) return;
     this.#gone.add(number);
     if (this.#gone.size < this.#started.size) return;
     const why = "no brick is left running; the messages above say why";

@@ -10,7 +10,7 @@ test("a brick whose process cannot be created is retried later", async () => {
     restart: true,
     runtime: { nodeFlags: [], environment },
     log: (line) => lines.push(line),
-    onGone: (number) => assert.fail(`brick ${number} is given up`),
+    onDeath: (number, isGone) => assert.ok(!isGone, `brick ${number} is given up`),
   });
   supervisor.start({ number: 1, args: ["--version"] });
   assert.deepEqual(lines, ["brick 1 died (it cannot start: spawn E2BIG); restarting it in 2 s"]);

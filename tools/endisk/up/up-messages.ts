@@ -26,8 +26,8 @@ export type ToSupervisor =
 /** Messages from the supervisor to the setup process (the starter). */
 export type ToStarter =
   | { readonly is: "taken"; readonly fault: TakeFault | null }
-  /** This brick will not be restarted. */
-  | { readonly is: "gone"; readonly number: number };
+  /** This brick has died. If it `isGone`, it will not be restarted. */
+  | { readonly is: "died"; readonly number: number; readonly isGone: boolean };
 
 /** Why the folder could not be locked: a serialized BrickStartError or system error. */
 export interface TakeFault {

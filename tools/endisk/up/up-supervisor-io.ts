@@ -33,8 +33,8 @@ starter.on("message", (message: ToSupervisor) => {
     supervisor?.drop(message.number);
   } else {
     const { restart, runtime } = message;
-    const onGone = (number: number) => tell({ is: "gone", number });
-    supervisor = new Supervisor({ restart, runtime, log: sayLine, onGone });
+    const onDeath = (number: number, isGone: boolean) => tell({ is: "died", number, isGone });
+    supervisor = new Supervisor({ restart, runtime, log: sayLine, onDeath });
   }
 });
 

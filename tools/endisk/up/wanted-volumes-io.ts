@@ -12,7 +12,13 @@ export interface WantedVolume {
   readonly sizeBytes: number;
 }
 
-interface Wanted {
+export interface Patience {
+  readonly waitMsMax: number;
+  /** Whether a brick is still on its way up. That time does not count towards `waitMsMax`. */
+  isStarting?(): Promise<boolean>;
+}
+
+interface Wanted extends Patience {
   readonly volumes: readonly WantedVolume[];
   /** True if no --volume was given. An existing volume may then have any size. */
   readonly isDefault: boolean;
@@ -20,15 +26,14 @@ interface Wanted {
   readonly isNewCluster: boolean;
   readonly copies: number;
   readonly encrypt: boolean;
-  readonly waitMsMax: number;
   readonly say: (line: string) => void;
 }
 
 /** Creates or grows the requested volumes. Returns a usable volume's name, preferring those. */
 export async function provideVolumes(api: Api, wanted: Wanted): Promise<string | null> {
-  const { isDefault, isNewCluster, copies, encrypt, waitMsMax, say } = wanted;
+  const { isDefault, isNewCluster, copies, encrypt, say } = wanted;
   for (const { name, sizeBytes } of wanted.volumes) {
-    const { volumes, deletedVolumes: deleted } = await patiently(waitMsMax, () =>
+    const { volumes, deletedVolumes: deleted } = await patiently(wanted, () =>
       api("GET /v1/status"),
     );
     const there = volumes.find((volume) => volume.name === name);
@@ -49,7 +54,7 @@ export async function provideVolumes(api: Api, wanted: Wanted): Promise<string |
       say(`volume ${name} is not created: ${restore}, \`endisk volume create ${name}\` a new one`);
       continue;
     }
-    await patiently(waitMsMax, async () => {
+    await patiently(wanted, async () => {
       const reply = await api("POST /v1/volumes", { name, sizeBytes, copies, encrypt });
       // "exists" can mean that an earlier attempt succeeded but its reply was lost.
       if (!reply.ok && reply.fault.code === "exists")
@@ -60,18 +65,14 @@ export async function provideVolumes(api: Api, wanted: Wanted): Promise<string |
     const kept = copies === 1 ? "1 copy" : `${copies} copies`;
     say(`volume ${name} created: ${exactSizeText(sizeBytes)}, ${kept}${encrypted}`);
   }
-  const { items: volumes } = await patiently(waitMsMax, () => api("GET /v1/volumes"));
+  const { items: volumes } = await patiently(wanted, () => api("GET /v1/volumes"));
   const names = volumes.map(({ name }) => name);
   return wanted.volumes.find(({ name }) => names.includes(name))?.name ?? names[0] ?? null;
 }
 
 /** Applies the requested settings to an existing volume, and reports those it cannot change. */
-async function adapt(
-  api: Api,
-  { isDefault, encrypt, waitMsMax, say }: Wanted,
-  there: Volume,
-  sizeBytes: number,
-): Promise<void> {
+async function adapt(api: Api, wanted: Wanted, there: Volume, sizeBytes: number): Promise<void> {
+  const { isDefault, encrypt, say } = wanted;
   const { name } = there;
   if (encrypt && !there.encrypted) {
     say(`volume ${name} stays unencrypted: --encrypt applies only to new volumes`);
@@ -85,13 +86,13 @@ async function adapt(
     );
     return;
   }
-  await patiently(waitMsMax, () => api("POST /v1/volumes/{name}/resize", { name, sizeBytes }));
+  await patiently(wanted, () => api("POST /v1/volumes/{name}/resize", { name, sizeBytes }));
   say(`volume ${name} resized from ${now} to ${asked}`);
 }
 
 /** Repeats a call while the cluster is not ready for it. */
 export async function patiently<T>(
-  waitMsMax: number,
+  { waitMsMax, isStarting }: Patience,
   call: () => Promise<AdminReply<T>>,
 ): Promise<T> {
   let until: number | undefined;
@@ -99,8 +100,10 @@ export async function patiently<T>(
     const reply = await call();
     if (reply.ok) return reply.value;
     // Start the timeout only after the first call, which may wait long for bricks to start.
-    until ??= performance.now() + waitMsMax;
-    if (reply.fault.code !== "unavailable" || performance.now() > until) {
+    const mayPass = reply.fault.code === "unavailable";
+    if (until === undefined || (mayPass && (await isStarting?.())))
+      until = performance.now() + waitMsMax;
+    if (!mayPass || performance.now() > until) {
       throw new CommandError(exitOfFault(reply.fault), reply.fault.message);
     }
     await sleep(100);

@@ -88,5 +88,17 @@ test("the timeout for the first Raft election starts only once a slow brick has 
     nowMs = 70_000;
     return noLeader;
   };
-  assert.equal(await patiently(60_000, answerAfter70s), "led");
+  assert.equal(await patiently({ waitMsMax: 60_000 }, answerAfter70s), "led");
+});
+
+test("the timeout does not run while a brick is still starting", async (t) => {
+  let nowMs = 0;
+  t.mock.method(performance, "now", () => nowMs);
+  const noAnswer = async () => {
+    nowMs += 50_000;
+    return { ok: false, fault: { code: "unavailable", message: "no answer in time" } } as const;
+  };
+  const isStarting = async () => nowMs <= 200_000;
+  await assert.rejects(patiently({ waitMsMax: 60_000, isStarting }, noAnswer), /no answer/);
+  assert.equal(nowMs, 300_000);
 });

@@ -48,7 +48,7 @@ import { pidFileHolder, pidFileIn } from "../../server/pid-file-io.ts";
 import { requireSpace, withStartSpace } from "../../server/start-space-io.ts";
 import { ownerLink, publishedOwnerLink } from "../../up/owner-link.ts";
 import { SupervisorLink } from "../../up/supervisor-link-io.ts";
-import { patiently, provideVolumes } from "../../up/wanted-volumes-io.ts";
+import { type Patience, patiently, provideVolumes } from "../../up/wanted-volumes-io.ts";
 import { logLevelOption, peerEncryptionOption } from "./brick.ts";
 import {
   addressOf,
@@ -243,7 +243,7 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
   for (const number of joining) await startJoining(plan, supervisor, number, capacityBytes);
   // One at a time, so that DIR/brick-k gets the number k.
   for (const number of joining) await addBrick(plan, supervisor, anyBrick, number);
-  const removed = await removedBricks(plan, anyBrick);
+  const removed = await removedBricks(plan, supervisor, anyBrick);
   const members = numbers.filter((number) => !removed.includes(number));
   // Do not call removed bricks: they take seconds to answer, and then only with an error.
   const api = clientOf(members);
@@ -253,7 +253,7 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
     isNewCluster: isNewCluster(first),
     copies: Math.min(2, members.length),
     encrypt: plan.encrypt,
-    waitMsMax: readyWaitMsMax,
+    ...patienceFor(plan, supervisor),
     say,
   });
   unmarkNewCluster(first);
@@ -262,6 +262,20 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
   // Stop removed bricks only now, after they could learn of their removal and destroy their keys.
   for (const number of removed) dropRemoved(plan, supervisor, number);
   announce(plan, { volume, link: await dashboardLink(plan, api) }, members, missing);
+}
+
+/**
+ * On a busy machine, a brick may take minutes to answer at all. It counts as starting as long as it
+ * has not died, unless it is a new one that waits for its join token.
+ */
+function patienceFor(plan: UpPlan, supervisor: SupervisorLink): Patience {
+  const sinceMs = performance.now();
+  const isStarting = async () => {
+    if (performance.now() - sinceMs > startMsMax) return false;
+    const members = supervisor.unbroken().filter((one) => readIdentity(brickFolder(plan, one)));
+    return (await Promise.all(members.map((one) => isHealthy(plan, one)))).includes(null);
+  };
+  return { waitMsMax: readyWaitMsMax, isStarting };
 }
 
 /** A login link, if it is known where the user's browser reaches the dashboard. */
@@ -274,8 +288,14 @@ async function dashboardLink(plan: UpPlan, api: Api): Promise<string | null> {
 }
 
 /** The bricks that the cluster has removed, but whose folders are still there. */
-async function removedBricks(plan: UpPlan, api: Api): Promise<number[]> {
-  const { items: bricks } = await patiently(readyWaitMsMax, () => api("GET /v1/bricks"));
+async function removedBricks(
+  plan: UpPlan,
+  supervisor: SupervisorLink,
+  api: Api,
+): Promise<number[]> {
+  const { items: bricks } = await patiently(patienceFor(plan, supervisor), () =>
+    api("GET /v1/bricks"),
+  );
   const present = bricks.filter(({ status }) => status !== "removed");
   const members = new Set(present.map(({ number }) => number));
   // Use the stored number: a replacement brick's number differs from its folder's.
@@ -347,14 +367,18 @@ async function addBrick(
   number: number,
 ): Promise<void> {
   const tokenFile = tokenFileOf(plan, number);
-  const made = await patiently(joinWaitMsMax, () => api("POST /v1/join-tokens", { minutes: 10 }));
+  const made = await patiently(patienceFor(plan, supervisor), () =>
+    api("POST /v1/join-tokens", { minutes: 10 }),
+  );
   await withStartSpace(brickFolder(plan, number), log, () =>
     writePrivateFile(tokenFile, `${made.token}\n`),
   );
   const folder = brickFolder(plan, number);
   const sinceMs = performance.now();
   while (readIdentity(folder) === null) {
-    const waitMsMax = pidFileHolder(pidFileIn(folder)) === null ? joinWaitMsMax : startMsMax;
+    const isRunning =
+      supervisor.unbroken().includes(number) || pidFileHolder(pidFileIn(folder)) !== null;
+    const waitMsMax = isRunning ? startMsMax : joinWaitMsMax;
     if (performance.now() - sinceMs > waitMsMax || !supervisor.isKept(number)) {
       throw new CommandError(
         exitCode.unavailable,
@@ -364,15 +388,20 @@ async function addBrick(
     await sleep(50);
   }
   rmSync(tokenFile, { force: true });
-  say(await joinedText(plan, api, number));
+  say(await joinedText(plan, patienceFor(plan, supervisor), api, number));
 }
 
 /** The message for a joined brick. Warns if its folder used to hold another brick's data. */
-async function joinedText(plan: UpPlan, api: Api, place: number): Promise<string> {
+async function joinedText(
+  plan: UpPlan,
+  patience: Patience,
+  api: Api,
+  place: number,
+): Promise<string> {
   const folder = brickFolder(plan, place);
   const { number } = readIdentity(folder)!;
   if (number === place) return `brick ${number} joined`;
-  const { items: bricks } = await patiently(joinWaitMsMax, () => api("GET /v1/bricks"));
+  const { items: bricks } = await patiently(patience, () => api("GET /v1/bricks"));
   const peerAddress = addressOf(plan.listen, place);
   const missing = bricks.find(
     (brick) =>
@@ -434,14 +463,19 @@ function isFullyReplicated({ bricks, shards }: Status): boolean {
 }
 
 async function isReady(plan: UpPlan, number: number): Promise<boolean> {
+  return (await isHealthy(plan, number)) === true && existsSync(brickFolder(plan, number));
+}
+
+/** Null if the brick does not answer. */
+async function isHealthy(plan: UpPlan, number: number): Promise<boolean | null> {
   try {
     const health = await fetch(`http://${apiOf(plan, number)}/health`, {
       signal: AbortSignal.timeout(2_000),
     });
     await health.body?.cancel();
-    return health.ok && existsSync(brickFolder(plan, number));
+    return health.ok;
   } catch {
-    return false;
+    return null;
   }
 }
 
