@@ -95,6 +95,17 @@ test("a volume has a limited number of snapshots", () => {
   cluster.ok({ ...begin, uuids: [green] });
 });
 
+test("a volume at its limit of snapshots can be rolled back, and that can be undone", () => {
+  const cluster = new SnapshotScene();
+  for (let at = 0; at < limitsOfEach.snapshots.max; at += 1) cluster.take(`number-${at}`, [red]);
+  let target = cluster.state.snapshots[0]!.id;
+  for (const name of ["before-rollback-1", "before-rollback-2"]) {
+    const { branch, generation } = snapshotById(cluster.state, target)!.volumes[red]!;
+    target = cluster.take(name, [red]);
+    cluster.ok({ type: "rollbackVolume", uuid: red, to: { branch, generation }, undo: target });
+  }
+});
+
 test("a locked snapshot is kept until the lock expires, and a lock can only be extended", () => {
   const cluster = new SnapshotScene();
   const id = cluster.take("monday", [red, green]);

@@ -47,6 +47,7 @@ import {
   mirrorPrefix,
   scheduledPrefix,
   snapshotName,
+  undoPrefix,
 } from "../values.ts";
 import { withRecoveryPoints } from "./journal-commands.ts";
 import { withoutVolumes } from "./schedule-commands.ts";
@@ -63,6 +64,8 @@ import { snapshotIdsMax, wrongLockLength } from "./snapshot-schema.ts";
 const cutMsMax = 60_000;
 /** Clocks drift, so locks that expire within this time of each other count as the same. */
 const lockSlackMs = 60_000;
+/** A volume at its limit of snapshots can still be rolled back this often. */
+const undoSnapshotsSpare = 64;
 
 export const snapshotCommands = {
   /**
@@ -143,7 +146,7 @@ function beginSnapshot(state: ClusterState, command: CommandOf<"beginSnapshot">)
     if (obstacle !== null) return refused("not_now", obstacle);
     volumes.push(volume);
   }
-  const full = limitReached(state, volumes, kind);
+  const full = limitReached(state, volumes, kind, name);
   if (full !== null) return refused("limit", full);
   if (name !== "" && kind !== "mirror") {
     const twin = volumes.find(({ uuid }) => snapshotNamed(state, uuid, name) !== undefined);
@@ -387,14 +390,20 @@ function wrongName(name: string, kind: SnapshotKind): string | null {
 }
 
 /** The limits that depend on a snapshot's kind. limits/shares.ts checks the others. */
-function limitReached(state: ClusterState, volumes: readonly VolumeRecord[], kind: SnapshotKind) {
+function limitReached(
+  state: ClusterState,
+  volumes: readonly VolumeRecord[],
+  kind: SnapshotKind,
+  name: string,
+) {
   const isUnasked = kind === "scheduled" || kind === "recoveryPoint";
   if (isUnasked && volumes.some((volume) => isCrowded(state, tenantOf(volume)))) {
     return "the cluster state, or the project's share of it, is nearly full; see `endisk status`";
   }
   if (kind !== "named" && kind !== "scheduled") return null;
   const [{ records }, { max }] = [tallyOf(state, "snapshots"), limitsOfEach.snapshots];
-  const full = volumes.find(({ uuid }) => (records.get(uuid) ?? 0) >= max);
+  const spare = state.level >= 2 && name.startsWith(undoPrefix) ? undoSnapshotsSpare : 0;
+  const full = volumes.find(({ uuid }) => (records.get(uuid) ?? 0) >= max + spare);
   if (full === undefined) return null;
   return `volume ${full.name} has ${max} snapshots, which is the limit; delete some`;
 }
