@@ -25,6 +25,24 @@ const catchingUp = inFile("brick/map/catch-up.test.ts", [
   },
 ]);
 
+const afterForcedQuorum = ["test/sim/verbs/force-quorum-history.test.ts"];
+const returning: Mutant[] = [
+  {
+    name: "a primary does not wait for the Raft logs of its replicas",
+    file: "control/raft/raft-driver.ts",
+    text: "bricks.has(brick)",
+    instead: "false",
+    caughtBy: afterForcedQuorum,
+  },
+  {
+    name: "records are dropped that a forced quorum may need",
+    file: "brick/upkeep/gc/unread-records.ts",
+    text: "if (mayBeReadAgain(replica, entry, null)) continue;",
+    instead: "",
+    caughtBy: afterForcedQuorum,
+  },
+];
+
 const keeping = inFile("brick/map/snapshots.test.ts", [
   {
     name: "changes pass the fence that begins a generation",
@@ -94,7 +112,7 @@ const dropping = inFile("brick/upkeep/gc/unread-records.test.ts", [
   {
     name: "what a deleted volume held last is dropped in whole runs",
     file: "brick/upkeep/gc/unread-records.ts",
-    text: "if (isPastBranch(branch) || this.copiesOf(branch) !== null) {",
+    text: "if (isPastBranch(branch) || this.copiesOf(branch) !== null || wasUsed) {",
     instead: "if (isPastBranch(branch)) {",
     scenario: "a deleted volume's map records are kept for as long as a snapshot reads them",
   },
@@ -224,6 +242,7 @@ const byChance: Mutant[] = [
 
 export const pastRecordMutants: readonly Mutant[] = [
   ...catchingUp,
+  ...returning,
   ...keeping,
   ...dropping,
   ...rewriting,

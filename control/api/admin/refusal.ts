@@ -1,3 +1,4 @@
+import { backoffMs, pauseFor } from "../../../brick/platform/pause.ts";
 import { noQuorumText } from "../../health/quorum.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { CommandFault } from "../../state/command-result.ts";
@@ -58,8 +59,41 @@ const faultCodes: Record<CommandFault["code"], AdminFaultCode> = {
   unavailable: "unavailable",
 };
 
+/** A command was refused for a reason that ends by itself, and has had no effect. */
+class PassingRefusal extends Refusal {}
+
+/**
+ * The cluster state ends such a refusal with this advice. The codes cannot tell, because `stale`
+ * and `not_now` also stand for conflicts that a repeat must not override.
+ */
+const passingAdvice = /; (?:try again(?: shortly| in a minute)?|repeat the command)$/;
+const passingMsMax = 10_000;
+const [againMsFirst, againMsMax] = [50, 2000];
+
 export function refusalOf({ code, message }: CommandFault): Refusal {
-  return new Refusal(faultCodes[code], message);
+  const isPassing = faultCodes[code] === "conflict" && passingAdvice.test(message);
+  return isPassing
+    ? new PassingRefusal("unavailable", message)
+    : new Refusal(faultCodes[code], message);
+}
+
+/** Runs a route again while a command of it is refused for a passing reason, for a limited time. */
+export async function outwaiting<Value>(
+  node: BrickNode,
+  act: () => Promise<Value>,
+): Promise<Value> {
+  let untilMs: number | undefined;
+  for (let failures = 1; ; failures += 1) {
+    try {
+      return await act();
+    } catch (error) {
+      if (!(error instanceof PassingRefusal)) throw error;
+      const { clock } = node.platform;
+      untilMs ??= clock.nowMs() + passingMsMax;
+      if (clock.nowMs() >= untilMs) throw error;
+      await pauseFor(clock, backoffMs(failures, againMsFirst, againMsMax));
+    }
+  }
 }
 
 /** Waits until this brick has every change committed before now. Refuses if there is no quorum. */

@@ -3,7 +3,7 @@ import { includesRole } from "../../../brick/cluster/records/accounts.ts";
 import { printable } from "../../../brick/printable.ts";
 import { wrongValuesText } from "../../state/wrong-values.ts";
 import type { Admin, Caller } from "../admin/admin.ts";
-import { Refusal, replyOf } from "../admin/refusal.ts";
+import { outwaiting, Refusal, replyOf } from "../admin/refusal.ts";
 import type { Route } from "../admin/route.ts";
 import { type AdminFault, type AdminFaultCode, statusOfFault } from "../api.ts";
 import { isChange, uncertainText } from "../uncertain.ts";
@@ -133,7 +133,7 @@ export async function carryOut(
     if (needsLeader(name) && isManaging && !hasLease(admin)) await catchUp(route, request, admin);
     const act = () => route.act(admin, input);
     if (!isChange(name)) return act();
-    const acting = isManaging ? admin.withWarnings(act) : act();
+    const acting = isManaging ? admin.withWarnings(() => outwaiting(admin.node, act)) : act();
     // The route has run up to its first wait. If that is a read which fails, it has done nothing.
     hasBegun = Promise.allSettled([admin.lastRead]).then(([read]) => read.status === "fulfilled");
     return acting;

@@ -9,11 +9,12 @@ import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { accessObstacle } from "../../state/hosts/access.ts";
 import { rollbackObstacle } from "../../state/mirrors/mirror-rules.ts";
+import { deepRollbackRefusal, pastOf } from "../../state/snapshots/clone-commands.ts";
 import { type PointInTime, pointInTimeAt } from "../../state/snapshots/points-in-time.ts";
 import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
 import { clientId, undoPrefix } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
+import { Refusal, refusalOf, replyOf, unwrap } from "../admin/refusal.ts";
 import type { GivenTime } from "../read-time.ts";
 import { timeOf } from "../resources/fields.ts";
 import { checkFormFits } from "../space/fit.ts";
@@ -164,6 +165,10 @@ export async function rollbackVolume(admin: Admin, request: RollbackRequest) {
   if (!isDone) {
     const obstacle = rollbackObstacle(admin.state, uuid) ?? accessObstacle(source, ifAccessVersion);
     if (obstacle) throw new Refusal("conflict", `cannot roll back volume ${name}: ${obstacle}`);
+    // This is checked first, or each attempt would leave a snapshot behind.
+    const past = pastOf(admin.state, source, point!);
+    const deep = past && deepRollbackRefusal(admin.state, source, past)?.result;
+    if (deep?.ok === false) throw refusalOf(deep.fault);
     await checkUse(admin.node, "roll back", source, force);
     // The snapshot of an interrupted attempt may be stale, so a retry takes a new one.
     const undo = earlier === undefined ? id : admin.newId();

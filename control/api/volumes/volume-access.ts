@@ -59,11 +59,7 @@ export async function allowVolume(
   const command = admin.scoped({ type: "allowVolume", name: uuid, hostProject, ...grant } as const);
   if (!terms.force) await checkSessions(admin, uuid, command);
   const result = await admin.node.control.submit(command, admin.requester.caller?.by);
-  if (!result.ok && result.fault.code !== "no_change") {
-    // A rotation of the cluster's secret is no conflict with another host: a retry succeeds.
-    const { code, message } = result.fault;
-    throw refusalOf({ code: code === "stale" ? "unavailable" : code, message });
-  }
+  if (!result.ok && result.fault.code !== "no_change") throw refusalOf(result.fault);
   // Such a grant ends the host's earlier access. After the wait, every brick knows its secret, too.
   if (exclusive || readOnly || secret) await awaitFence(admin, uuid);
   return admin.showVolume(uuid);

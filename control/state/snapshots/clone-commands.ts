@@ -153,15 +153,24 @@ function rollbackVolume(state: ClusterState, command: CommandOf<"rollbackVolume"
     const message = `${action}: no snapshot was taken of its present state, so this could not be undone`;
     return refuse(state, "not_now", message);
   }
-  if (originsFrom(past, volume).length > originsMax) {
-    return tooDeep(state, `roll back volume ${volume.name}`);
-  }
+  const deep = deepRollbackRefusal(state, volume, past);
+  if (deep !== null) return deep;
   // Abort a pending recovery point of the journal, or snapshot of the mirror.
   const uncut = withoutPendingSnapshots(state, uuid, ["recoveryPoint", "mirror"]);
   const obstacle = snapshotObstacle(uncut, volume);
   if (obstacle !== null) return refuse(state, "not_now", `${action}: ${obstacle}`);
   const unprotected = withNewSession(uncut, uuid, { isProtected: false });
   return done(withRollback(unprotected, volume, past), state.branchNext);
+}
+
+/** Refuses a rollback that has to wait for a flattening. */
+export function deepRollbackRefusal(
+  state: ClusterState,
+  volume: VolumeRecord,
+  past: SnapshotVolume,
+): Applied | null {
+  if (originsFrom(past, volume).length <= originsMax) return null;
+  return tooDeep(state, `roll back volume ${volume.name}`);
 }
 
 export function withRollback(

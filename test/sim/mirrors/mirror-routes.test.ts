@@ -7,6 +7,7 @@ import {
   mirrorFigures,
   mirrorGauges,
 } from "../../../tools/endisk/server/metrics/mirror-metrics.ts";
+import { MirrorScene } from "./testing/mirror-scene.ts";
 import { type SimSite, TwoSites } from "./testing/two-sites.ts";
 
 /** What an operator sees of a mirror through the API, at two simulated sites. */
@@ -210,4 +211,29 @@ test("a volume cannot be grown at the secondary", async () => {
   await until(oslo, "ok");
   const larger = { name: "data", sizeBytes: 256 * MiB };
   assert.match(await refusal(oslo, "POST /v1/volumes/{name}/resize", larger), /at the primary/);
+});
+
+test("a mirror is created although another brick takes one of its volumes just then", async (t) => {
+  const scene = await MirrorScene.prepare();
+  const { cluster, state } = scene.bern;
+  await scene.sites.complete(cluster.volumeAt(1, "data")!.write(0, [Buffer.alloc(512)]));
+  const { control } = cluster.node(1);
+  const submit = control.submit.bind(control);
+  const outcomes: string[] = [];
+  t.mock.method(control, "submit", async (...[command, by]: Parameters<typeof submit>) => {
+    if (command.type !== "setMirror") return submit(command, by);
+    const taker = { brick: 2, boot: 1 };
+    await submit({
+      type: "attach",
+      uuid: state.volumes.log!.uuid,
+      ...taker,
+      expectEpoch: 0,
+      by: taker,
+    });
+    const result = await submit(command, by);
+    outcomes.push(result.ok ? "ok" : result.fault.code);
+    return result;
+  });
+  await cluster.at(1).api("POST /v1/mirrors", { name, to: "oslo", volumes: ["data", "log"] });
+  assert.deepEqual(outcomes, ["stale", "ok"]);
 });

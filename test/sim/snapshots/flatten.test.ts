@@ -166,8 +166,12 @@ test("a chain that outruns flattening waits at the limit, and then goes on", asy
   ]);
   const deepest = await chain.run(chain.snapshot());
   const cloning = chain.clone(deepest);
-  await chain.cluster.run(2000);
-  assert.ok(chain.waitCount > 0);
+  const { volume: name, id: snapshot } = deepest;
+  const snapshotCount = chain.state.snapshots.length;
+  const rollback = chain.cluster.refusal("POST /v1/volumes/{name}/rollback", { name, snapshot });
+  assert.match(await rollback, /^unavailable: .*being flattened/);
+  assert.equal(chain.state.snapshots.length, snapshotCount);
+  await chain.cluster.until(() => chain.waitCount > 0);
   held.mock.restore();
   await chain.run(cloning);
   await chain.cluster.until(() => isFlat(chain));

@@ -73,7 +73,7 @@ export async function createVolume(cluster: Cluster, request: ControllerRequest<
   if (made.ok) {
     return { volume: csiVolumeOf("volume" in made.value ? made.value.volume : made.value) };
   }
-  // A source that is being flattened or restored can be cloned later.
+  // A source that is being restored can be cloned later.
   if (made.fault.code === "conflict" && sourceId !== null) {
     throw new CsiError("ABORTED", made.fault.message);
   }
