@@ -41,7 +41,7 @@ import { planVoters, voterCommands } from "./planning/voters.ts";
 import type { RaftPort } from "./raft/raft-port.ts";
 import { SnapshotKeeper, type TakeSnapshot } from "./snapshots.ts";
 import { survivesStops } from "./state/bricks/condition-commands.ts";
-import { isShortOfSpace } from "./state/bricks/free-space.ts";
+import { areWritesHeldUp } from "./state/bricks/free-space.ts";
 import { bricksToRebalance, rebalancedBricks } from "./state/bricks/growth.ts";
 import type { CommandResult } from "./state/command-result.ts";
 import type { Command, CommandOf } from "./state/commands.ts";
@@ -344,7 +344,7 @@ export class Leadership {
 
   #destroyDeleted(state: ClusterState): void {
     const nowMs = this.timeMs();
-    const isShort = Object.keys(state.deleted).length > 0 && isShortOfSpace(state);
+    const isShort = Object.keys(state.deleted).length > 0 && areWritesHeldUp(state);
     this.#shortSinceMs = isShort ? (this.#shortSinceMs ?? nowMs) : null;
     for (const command of destructionsDue(state, nowMs, this.#shortSinceMs ?? nowMs)) {
       this.#propose(command);

@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { BackedUpRecord } from "../brick/cluster/records/backups.ts";
 import { SimWorld } from "../test/sim/platform/sim-platform.ts";
 import { SnapshotKeeper, snapshotNotTaken } from "./snapshots.ts";
 import { noHealth } from "./state/bricks/brick-commands.ts";
 import { red, SnapshotScene } from "./state/testing/snapshot-scene.ts";
+import { backupPrefix } from "./state/values.ts";
 
 const noPressure = {
   reserveBytes: 0,
@@ -17,7 +19,7 @@ const noPressure = {
   outOfSpace: false,
 };
 
-/** A cluster whose volume "red" has a journal with three recovery points. */
+/** A cluster whose volume "red" has three recovery points, and the snapshot of its last backup. */
 class KeeperScene extends SnapshotScene {
   readonly #keeper = new SnapshotKeeper({
     platform: new SimWorld(1).platform(1),
@@ -35,37 +37,49 @@ class KeeperScene extends SnapshotScene {
       this.take("", [red], "recoveryPoint");
       this.wait(10_000);
     }
+    this.take("last", [red]);
+    const snapshots = [{ ...this.state.snapshots[0]!, name: `${backupPrefix}last` }];
+    const backedUp = [{ uuid: red, snapshot: snapshots[0]!.id } as BackedUpRecord];
+    this.state = { ...this.state, snapshots, backedUp };
   }
 
-  /** Has all bricks report that 95 % of their space is used. */
-  reportShortage({ counting, full }: { counting: boolean; full: boolean }): void {
-    const space = { capacityBytes: 1000, usedBytes: 950, full, health: noHealth };
+  report(usedBytes: number, { counting = false, full = false } = {}): void {
+    const space = { capacityBytes: 1000, usedBytes, full, health: noHealth };
     for (const number of [1, 2, 3]) {
       this.ok({ type: "brickSpace", number, ...space, pressure: { ...noPressure, counting } });
     }
   }
 
-  /** Lets the leader review the cluster once a second. True if it has cut a journal for space. */
-  isCutWithin(seconds: number): boolean {
+  /** Lets the leader review the cluster once a second. True if the backup's snapshot has gone. */
+  isGivenUpWithin(seconds: number): boolean {
     for (let second = 0; second < seconds; second += 1) {
       this.wait(1000);
       this.#keeper.review();
     }
-    return this.state.journalSpaceFreed !== undefined;
+    return this.state.snapshots.length === 0;
   }
 }
 
-test("low space cuts no journal until the bricks have counted their garbage", () => {
+test("low space costs no backup its snapshot until the bricks have counted their garbage", () => {
   const cluster = new KeeperScene();
-  cluster.reportShortage({ counting: true, full: false });
-  assert.equal(cluster.isCutWithin(60), false);
-  cluster.reportShortage({ counting: false, full: false });
-  assert.equal(cluster.isCutWithin(3), false, "the reports of space may still lag");
-  assert.equal(cluster.isCutWithin(1), true);
+  cluster.report(960, { counting: true });
+  assert.equal(cluster.isGivenUpWithin(60), false);
+  cluster.report(960);
+  assert.equal(cluster.isGivenUpWithin(3), false, "the reports of space may still lag");
+  assert.equal(cluster.isGivenUpWithin(1), true);
 });
 
-test("journals are cut at once if writes are blocked, even while bricks count garbage", () => {
+test("a backup keeps its snapshot on bricks that background work has filled", () => {
   const cluster = new KeeperScene();
-  cluster.reportShortage({ counting: true, full: true });
-  assert.equal(cluster.isCutWithin(1), true);
+  cluster.report(925);
+  assert.equal(cluster.isGivenUpWithin(60), false);
+});
+
+test("full bricks cost a backup its snapshot at once, and a journal no recovery point", () => {
+  const cluster = new KeeperScene();
+  const { journals } = cluster.state;
+  cluster.report(990, { counting: true, full: true });
+  assert.equal(cluster.isGivenUpWithin(1), true);
+  cluster.isGivenUpWithin(60);
+  assert.deepEqual(cluster.state.journals, journals);
 });

@@ -9,7 +9,6 @@ import {
 } from "./planning/backup-planner.ts";
 import {
   isTrimDue,
-  journalsShortened,
   journalsShortenedForQuotas,
   recoveryPointsDue,
 } from "./planning/journal-planner.ts";
@@ -113,15 +112,13 @@ export class SnapshotKeeper {
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
   }
 
-  /** Drops recovery points and backup snapshots if space is short even after counting garbage. */
+  /** Drops the snapshots of finished backups if space is short even after counting garbage. */
   #makeSpace(state: ClusterState): void {
     const { decide, timeMs } = this.#deps;
     const nowMs = timeMs();
     this.#countedSinceMs = isGarbageUncounted(state) ? null : (this.#countedSinceMs ?? nowMs);
     const isCounted = nowMs - (this.#countedSinceMs ?? nowMs) >= reportsLateMs;
     if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;
-    const shortened = journalsShortened(state, nowMs);
-    if (shortened !== null) decide(shortened);
     const givenUp = backupSnapshotsGivenUp(state).slice(0, snapshotIdsMax);
     if (givenUp.length > 0) decide({ type: "deleteSnapshots", ids: givenUp, why: "space" });
   }

@@ -14,6 +14,7 @@ test("a chain of slow records cannot put off a failover for long", async () => {
     writesSettled: async () => true,
   } as unknown as Gateway;
   const ignored = {
+    hasSpace: () => true,
     endResync: async () => {},
     marked: async () => {},
     changed: () => {},

@@ -1,4 +1,5 @@
 import { assert } from "../assert.ts";
+import { hostsSpaceText } from "../cluster/space/background.ts";
 import { takeFront } from "../memory/parts.ts";
 import { ChangeWaits } from "../platform/change-waits.ts";
 import type { Clock } from "../platform/platform.ts";
@@ -25,6 +26,8 @@ export interface RecordApplierDeps {
   readonly clock: Clock;
   /** The gateways of the session's volumes. */
   readonly gateways: readonly Gateway[];
+  /** Whether the resync may store more in this volume. The site's own hosts come first. */
+  hasSpace(gateway: Gateway): boolean;
   /** Marks the secondary consistent, as of this time in the session. */
   endResync(sessionMs: number): Promise<void>;
   /** A record with a range is durable, and so are all before it. */
@@ -139,6 +142,11 @@ export class RecordApplier {
 
   async #apply({ kind, member, offset, lengthBytes }: RecordHeader, data: Buffer): Promise<void> {
     const gateway = this.#deps.gateways[member]!;
+    if (data.length > 0 && !this.#hasResyncEnded && !this.#deps.hasSpace(gateway)) {
+      const { name } = gateway.attached.record;
+      const why = `no space; ${hostsSpaceText}${spaceAdvice}`;
+      throw new MirrorFault(`the secondary cannot write volume ${name}: ${why}`);
+    }
     if (kind === "write") checkStored(gateway, await gateway.write(offset, [data]));
     if (kind === "atomicWrite") checkStored(gateway, await gateway.writeAtomic(offset, [data]));
     if (kind === "unmap") checkStored(gateway, await gateway.unmap(offset, lengthBytes));

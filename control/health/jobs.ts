@@ -29,9 +29,9 @@ import { longestOrigins } from "../state/snapshots/flatten-commands.ts";
 import { backupJobs } from "./backups/backup-status.ts";
 import { type HealthInput, notedAt } from "./health-input.ts";
 import { resyncJobs } from "./mirrors/mirror-status.ts";
-import { isCounted } from "./safety.ts";
+import { type Facts, isCounted } from "./safety.ts";
 import { codeJobs, codingOf } from "./volumes/coding.ts";
-import { type CopyLimit, raiseLimit, repairLimit } from "./volumes/copy-limit.ts";
+import { type CopyLimit, raiseLimit, rebuildLimit, repairLimit } from "./volumes/copy-limit.ts";
 import { pinnedCopyOf } from "./volumes/pinned-copy.ts";
 
 /** The jobs that are running or stalled. */
@@ -127,6 +127,11 @@ export function raiseHindrance({ state, stats }: HealthInput): CopyLimit | null 
     state,
     sumOf(stats, ({ raiseBlockedBytes }) => raiseBlockedBytes),
   );
+}
+
+/** The lack of space that keeps missing copies from being made, or null. */
+export function rebuildHindrance({ state, stats }: Facts): CopyLimit | null {
+  return rebuildLimit(state, sumOf(stats, blockedBytesOf));
 }
 
 /** One job for each volume that a host is erasing with SANITIZE. */
@@ -230,6 +235,8 @@ export function copyHindrance({ state, stats }: HealthInput): CopyLimit | null {
   const limit = repairLimit(state);
   const isStuck = sumOf(stats, ({ repairStuck }) => repairStuck) > 0;
   if (limit !== null || !isStuck || sumOf(stats, leftBytesOf) > 0) return limit;
+  const forSpace = rebuildHindrance({ state, stats });
+  if (forSpace !== null) return forSpace;
   const isAnyAway = Object.values(state.bricks).some(
     (brick) => brick.status !== "removed" && !isReachable(brick),
   );
@@ -250,7 +257,8 @@ export function copyProgress(facts: HealthInput, brick: number): Progress {
   const leftBytes = sumOf(stats, ({ moves }) => moveOf(moves, brick).leftBytes);
   const allLeftBytes = sumOf(stats, leftBytesOf);
   const bytesPerSecond = sumOf(stats, ({ repairBytesPerSecond }) => repairBytesPerSecond);
-  return progressOf(doneBytes, leftBytes, shareOf(bytesPerSecond, leftBytes, allLeftBytes));
+  const rate = shareOf(bytesPerSecond, leftBytes, allLeftBytes);
+  return progressOf(doneBytes, leftBytes + (brick === 0 ? 0 : sumOf(stats, blockedBytesOf)), rate);
 }
 
 function moveOf(moves: BrickStats["moves"], brick: number): BrickStats["moves"][number] {
@@ -259,6 +267,10 @@ function moveOf(moves: BrickStats["moves"], brick: number): BrickStats["moves"][
 
 function leftBytesOf({ moves }: BrickStats): number {
   return moves.reduce((sum, { leftBytes }) => sum + leftBytes, 0);
+}
+
+function blockedBytesOf({ repairBlockedBytes = 0 }: BrickStats): number {
+  return repairBlockedBytes;
 }
 
 function sumOf(stats: HealthInput["stats"], pick: (report: BrickStats) => number): number {

@@ -33,6 +33,7 @@ export function spaceHolders(
     ...spares(facts),
     heldByDeleted(facts, mapped),
     heldBySnapshots(facts, mapped),
+    heldByJournals(facts),
   ].flatMap((part) => part ?? []);
   const usual = "add a brick, or delete or trim data that you do not need";
   return {
@@ -121,5 +122,23 @@ function heldBySnapshots(
   return {
     what: `snapshots hold data of ${texts.join(", ")}`,
     advice: lastCopies.length === 0 ? usual : `${usual}; ${caution}`,
+  };
+}
+
+function heldByJournals({ state, stats }: HealthInput): SpaceHolders | null {
+  const reported = [...stats.values()].flatMap(({ past }) => past.branches);
+  const byBranch = Map.groupBy(reported, ({ branch }) => branch);
+  const held = Object.values(state.volumes).flatMap(({ name, uuid }) => {
+    const branches = new Set(state.journals[uuid]?.lines.map(({ branch }) => branch));
+    const parts = [...branches].flatMap((branch) => byBranch.get(branch) ?? []);
+    const bytes = parts.reduce((sum, part) => sum + part.recoveryPointBytes, 0);
+    return bytes === 0 ? [] : { name, bytes };
+  });
+  const most = held.sort((a, b) => b.bytes - a.bytes).slice(0, namedMax);
+  if (most.length === 0) return null;
+  const texts = most.map(({ name, bytes }) => `${name} (${sizeText(bytes)})`);
+  return {
+    what: `recovery points hold data of ${texts.join(", ")}`,
+    advice: `\`endisk volume journal ${most[0]!.name} --window TIME\` frees those that are older`,
   };
 }

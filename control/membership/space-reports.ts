@@ -4,6 +4,7 @@ import {
   type ClusterState,
   isReachable,
 } from "../../brick/cluster/cluster-state.ts";
+import { usedStepShare } from "../../brick/cluster/space/brick-space.ts";
 import type { Keepalive } from "./keepalive.ts";
 
 /**
@@ -11,8 +12,6 @@ import type { Keepalive } from "./keepalive.ts";
  * round. So the leader commits space in steps, which become finer as the brick fills.
  */
 
-/** Used space is committed in steps of this share of the capacity. */
-const usedStepShare = 1 / 64;
 /** Garbage sizes are committed in steps of 1/32 of the unused space, at least 1/512 of capacity. */
 const garbageStepShare = 1 / 32;
 const garbageStepShareMin = 1 / 512;

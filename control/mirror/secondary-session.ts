@@ -2,6 +2,7 @@ import type { VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { presentLosses } from "../../brick/cluster/losses.ts";
 import { type ByteRange, coveringRanges } from "../../brick/cluster/records/loss-records.ts";
 import { memberOf, voidBookmark } from "../../brick/cluster/records/mirrors.ts";
+import { mayWriteInBackground } from "../../brick/cluster/space/background.ts";
 import { isMarkedLost } from "../../brick/map/table/grain.ts";
 import { StreamReceiver } from "../../brick/mirror/link/stream-receiver.ts";
 import { faultText, MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
@@ -159,6 +160,7 @@ function receiveStream(
   };
   const applier = new RecordApplier({
     ...{ clock, gateways, failed },
+    hasSpace: ({ attached }) => mayWriteInBackground(deps.state(), attached.record),
     endResync: async (sessionMs) => {
       const { hasNewMarks, hasMarkedData } = marks;
       const hasLastCopy = hasMarkedData || asked.mayHaveReverted === true;

@@ -77,6 +77,8 @@ const statsSchema = z.object({
   repairStuck: count,
   /** The bytes of further copies that an operator has asked for, and that no brick can take. */
   raiseBlockedBytes: count,
+  /** The same for the copies that repair has to make. */
+  repairBlockedBytes: count.optional(),
   /** All extents that are known to lack copies, also those whose bytes no scan has counted yet. */
   repairShort: count,
   /** For each draining or lost brick: the bytes already re-replicated, and the bytes left. */
@@ -268,7 +270,8 @@ export function brickStats(node: StatsSources): BrickStats {
     repairPending: node.repair.pendingShards().length,
     uncountedShards: repair.uncounted,
     repairStuck: repair.stuck,
-    raiseBlockedBytes: repair.blockedBytes,
+    raiseBlockedBytes: repair.blockedBytes.raise,
+    repairBlockedBytes: repair.blockedBytes.repair,
     repairShort: repair.short,
     moves: [...repair.moves],
     repairBytesPerSecond: repair.bytesPerSecond,

@@ -4,9 +4,10 @@ import {
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
 import { type BackupScheduleRecord, repositoryById } from "../../brick/cluster/records/backups.ts";
+import { hostsShare } from "../../brick/cluster/space/brick-space.ts";
 import { isWhollyLed } from "../../brick/volume/attach/snapshot-taker.ts";
 import { runReading } from "../state/backups/backup-snapshots.ts";
-import { earlyFreeShareMin, isShortOfSpace } from "../state/bricks/free-space.ts";
+import { isShortOfSpace } from "../state/bricks/free-space.ts";
 import { firstCopyObstacle } from "../state/mirrors/mirror-rules.ts";
 import { snapshotObstacle } from "../state/snapshots/snapshot-commands.ts";
 import { backupPrefix } from "../state/values.ts";
@@ -96,12 +97,15 @@ function freeName({ snapshots }: ClusterState, wanted: string): string {
   return name;
 }
 
+/** Only hosts can fill the bricks this far, since background work stops at `hostsShare`. */
+const baseFreeShareMin = hostsShare / 2;
+
 /**
  * The snapshots of finished backups, to be deleted when space is short. They only make the next
  * backup incremental, but keep alive all data that hosts have overwritten or trimmed since.
  */
 export function backupSnapshotsGivenUp(state: ClusterState): string[] {
-  if (state.backedUp.length === 0 || !isShortOfSpace(state, earlyFreeShareMin)) return [];
+  if (state.backedUp.length === 0 || !isShortOfSpace(state, baseFreeShareMin)) return [];
   const kept = new Set(state.backedUp.map(({ snapshot }) => snapshot));
   return state.snapshots
     .filter(({ id, lockedUntilMs }) => kept.has(id) && lockedUntilMs <= state.clusterTimeMs)

@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeRecoveryPoints, type RecoveryPoint } from "../../brick/cluster/recovery-points.ts";
-import { noHealth } from "../state/bricks/brick-commands.ts";
 import { green, red, SnapshotScene } from "../state/testing/snapshot-scene.ts";
-import { isTrimDue, journalsShortened, recoveryPointsDue } from "./journal-planner.ts";
+import { isTrimDue, recoveryPointsDue } from "./journal-planner.ts";
 
 const second = 1000;
 const hour = 3_600 * second;
@@ -33,13 +32,6 @@ class JournalScene extends SnapshotScene {
     for (let passedMs = 0; passedMs < forMs; passedMs += everyMs) {
       this.wait(everyMs);
       this.take("", [red], "recoveryPoint");
-    }
-  }
-
-  fill(usedBytes: number): void {
-    for (const number of [1, 2, 3]) {
-      const space = { capacityBytes: 1000, usedBytes, full: false, health: noHealth };
-      this.ok({ type: "brickSpace", number, ...space });
     }
   }
 }
@@ -101,34 +93,4 @@ test("a jump of the wall clock deletes no recovery points", () => {
   cluster.state = { ...cluster.state, wallTimeMs: cluster.state.wallTimeMs + 1000 * day };
   cluster.pass(60 * second, 60 * second);
   assert.deepEqual(cluster.recoveryPoints(red).slice(0, -1), before);
-});
-
-test("low space trims the oldest recovery points, then waits for garbage collection", () => {
-  const cluster = new JournalScene();
-  cluster.pass(day, 600 * second);
-  cluster.take("", [green], "recoveryPoint");
-  const next = () => journalsShortened(cluster.state, cluster.state.clusterTimeMs);
-  cluster.fill(800);
-  assert.equal(next(), null);
-  cluster.fill(860);
-  const { length } = cluster.recoveryPoints(red);
-  const shortened = next()!;
-  assert.deepEqual(shortened.uuids, [red]);
-  cluster.ok(shortened);
-  assert.ok(Math.abs(cluster.recoveryPoints(red).length - 0.75 * length) <= 2);
-  assert.equal(next(), null, "garbage collection has to free the space first");
-  for (const expect of [0, 1]) {
-    cluster.ok({ type: "beginGc", expect });
-    cluster.ok({ type: "finishGc", epoch: expect + 1, shards: 4 });
-  }
-  cluster.wait(60 * second);
-  cluster.ok(next()!);
-  assert.ok(cluster.recoveryPoints(red).length > length / 2);
-  cluster.fill(910);
-  cluster.ok(next()!);
-  assert.deepEqual(
-    [cluster.recoveryPoints(red).length, next()],
-    [1, null],
-    "writes are about to fail",
-  );
 });

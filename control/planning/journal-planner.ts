@@ -6,8 +6,6 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import { quotaPercents, reachedPercent } from "../../brick/cluster/records/projects.ts";
 import { decodeRecoveryPoints, newestRecoveryPoint } from "../../brick/cluster/recovery-points.ts";
-import { isSpaceComing } from "../../brick/cluster/space-freed.ts";
-import { earlyFreeShareMin, isShortOfSpace } from "../state/bricks/free-space.ts";
 import type { CommandOf } from "../state/commands.ts";
 import { isCrowded } from "../state/limits/shares.ts";
 import { tenantOf } from "../state/limits/usage.ts";
@@ -15,9 +13,9 @@ import { isInconsistent } from "../state/mirrors/mirror-rules.ts";
 import { thinned } from "../state/snapshots/journal-commands.ts";
 import { snapshotObstacle } from "../state/snapshots/snapshot-commands.ts";
 
-/** Decides when journals get recovery points, and when they are shortened to free space. */
+/** Decides when journals get recovery points, and when they give way to a quota. */
 
-/** The share of its time span that is cut from a journal per step, unless space is critical. */
+/** The share of its time span that is cut from a journal per step. */
 const shortenedShare = 1 / 4;
 
 /**
@@ -48,20 +46,6 @@ export function isTrimDue(journal: JournalRecord, nowMs: number): boolean {
 }
 
 /**
- * While space is short, shortens the journals that reach back furthest, then waits for that space
- * to be freed. If hosts fill it faster, every journal is cut to its newest recovery point.
- */
-export function journalsShortened(
-  state: ClusterState,
-  nowMs: number,
-): CommandOf<"trimJournals"> | null {
-  if (!isShortOfSpace(state, earlyFreeShareMin)) return null;
-  const isUrgent = isShortOfSpace(state);
-  if (!isUrgent && isSpaceComing(state.journalSpaceFreed, nowMs)) return null;
-  return shortened(Object.entries(state.journals), nowMs, isUrgent ? 1 : shortenedShare);
-}
-
-/**
  * One step for each project that has nearly used up its quota. A full project is no more urgent:
  * its writes are refused, and its history may be needed to undo what has filled it.
  */
@@ -74,7 +58,7 @@ export function journalsShortenedForQuotas(
     const own = keptVolumes(state).filter((volume) => volume.project === project.name);
     const uuids = new Set(own.map(({ uuid }) => uuid));
     const journals = Object.entries(state.journals).filter(([uuid]) => uuids.has(uuid));
-    const trim = shortened(journals, nowMs, shortenedShare);
+    const trim = shortened(journals, nowMs);
     return trim === null ? [] : [{ ...trim, forQuota: true as const }];
   });
 }
@@ -82,7 +66,6 @@ export function journalsShortenedForQuotas(
 function shortened(
   journals: readonly [string, JournalRecord][],
   nowMs: number,
-  share: number,
 ): CommandOf<"trimJournals"> | null {
   // The cutoff must reach a journal's second-oldest recovery point before the oldest is dropped.
   const seconds = journals.flatMap(([uuid, { lines }]) => {
@@ -93,7 +76,7 @@ function shortened(
   });
   if (seconds.length === 0) return null;
   const oldestMs = Math.min(...seconds.map(({ atMs }) => atMs));
-  const beforeMs = Math.floor(oldestMs + share * Math.max(0, nowMs - oldestMs));
+  const beforeMs = Math.floor(oldestMs + shortenedShare * Math.max(0, nowMs - oldestMs));
   const uuids = seconds.filter(({ atMs }) => atMs <= beforeMs).map(({ uuid }) => uuid);
   return { type: "trimJournals", uuids, beforeMs };
 }

@@ -121,8 +121,8 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "machines: crowded fragments are tried only once",
       file: "brick/upkeep/repair/raise-plan.ts",
-      text: "return isWaiting ? ",
-      instead: "return isWaiting && false ? ",
+      text: "awaitsDomain(state, copiesMade, extent) ? ",
+      instead: "false ? ",
       scenario: "fragments that share a machine are spread once another machine is back",
     },
     {
@@ -433,7 +433,7 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "full machines: hosts wait for moves that free nothing",
       file: "brick/upkeep/repair/balance.ts",
-      text: "leavesFullBrick(deps.state(), move)",
+      text: "closed.includes(formerBrickOf(deps.state(), to))",
       instead: "true",
       scenario:
         "new data are refused in the end, although overwrites give rebalancing ever more to move",

@@ -143,7 +143,7 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "redundancy: a brick takes further copies until it is full",
       file: "brick/upkeep/repair/copy-service.ts",
-      text: "leftBytes < raiseFreeShareMin * capacityBytes",
+      text: "leftBytes < freeShareMin * capacityBytes",
       instead: "false",
       scenario: "third copies leave hosts their space although the bricks' reports lag",
     },
@@ -175,8 +175,8 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "fit: a drain ignores other drains",
       file: "control/api/space/space-needs.ts",
-      text: "sumOf(running, ({ freeBytes }) => freeBytes) - comingBytes(facts)",
-      instead: "sumOf(running, ({ freeBytes }) => freeBytes)",
+      text: "sumOf(running, ({ growBytes }) => growBytes) - comingBytes(facts)",
+      instead: "sumOf(running, ({ growBytes }) => growBytes)",
       scenario: "a second drain counts what the first has yet to move",
     },
   ]),

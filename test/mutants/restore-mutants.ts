@@ -60,7 +60,7 @@ export const restoreMutants: readonly Mutant[] = [
     {
       name: "policy: a coded restore fills the bricks with copies",
       file: "brick/volume/restore/volume-restore.ts",
-      text: "if (this.#awaitsConversion()) return null;",
+      text: "if (this.#awaitsSpace()) return null;",
       instead: "",
       scenario: "a restore that fits only coded waits for its conversion, and fills no brick",
     },
@@ -155,7 +155,7 @@ export const restoreMutants: readonly Mutant[] = [
     {
       name: "salvage: a pause counts as an error",
       file: "brick/volume/restore/volume-restore.ts",
-      text: 'isIdle ? ""',
+      text: "isIdle ? pause",
       instead: 'isIdle ? "it waits until its data are coded"',
       scenario: "a restore that fits only coded waits for its conversion, and fills no brick",
     },

@@ -243,7 +243,7 @@ export const spaceMutants: readonly Mutant[] = [
       text: "  if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];\n",
       instead: "",
       scenario:
-        "low space destroys deleted volumes only after ten minutes, or if writes are blocked",
+        "deleted volumes go only if writes would be refused, or have waited for ten minutes",
     },
   ]),
   ...inFile("test/sim/upkeep/overwrite.long.test.ts", [
@@ -259,7 +259,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: deleted volumes go one by one while writes wait",
       file: "control/state/volumes/deletion-commands.ts",
-      text: "doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;",
+      text: "Math.max(1, destroyedForSpace(state, nowMs));",
       instead: "1;",
       scenario: "purging a hundred empty deleted volumes for space does not delay a write for long",
     },
@@ -300,7 +300,8 @@ export const spaceMutants: readonly Mutant[] = [
       file: "control/snapshots.ts",
       text: "if (!isCounted && !areBricksFull(state, replicasWanted(state))) return;",
       instead: "",
-      scenario: "low space cuts no journal until the bricks have counted their garbage",
+      scenario:
+        "low space costs no backup its snapshot until the bricks have counted their garbage",
     },
   ]),
   ...inFile("brick/upkeep/gc/visible-space.test.ts", [

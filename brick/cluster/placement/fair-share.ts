@@ -7,7 +7,7 @@ import {
   isReachable,
   usedShareOf,
 } from "../cluster-state.ts";
-import { isOutOfSpace } from "../space/brick-space.ts";
+import { isOutOfSpace, mayTake } from "../space/brick-space.ts";
 import { widthOf } from "../volume-codes.ts";
 import { domainsOf, lacksSecondDomain, numbersOf } from "./failure-domain.ts";
 import { isLargeDomain, isLasting, isOpenForUpkeep } from "./placement.ts";
@@ -29,6 +29,13 @@ export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
   return brick.usedBytes < shareBytesOf(state, brick);
 }
 
+/** The bricks that hosts cannot use, or that a drain or a rebuild cannot while one is running. */
+export function closedBricks({ bricks }: ClusterState): BrickRecord[] {
+  const all = Object.values(bricks);
+  const isMoving = all.some(({ moving }) => moving);
+  return all.filter((brick) => brick.full || (isMoving && !mayTake(brick, "repair")));
+}
+
 /**
  * The bricks whose free space new data cannot use, because the other copies have nowhere to go.
  * Rebalancing onto them frees space on the full bricks. Hosts wait for that, until a pass has found
@@ -36,12 +43,13 @@ export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
  */
 export function strandedBricks(state: ClusterState): BrickRecord[] {
   const all = Object.values(state.bricks);
-  if (state.rebalance === "off" || !all.some(({ full }) => full)) return [];
+  const closed = closedBricks(state);
+  if (state.rebalance === "off" || closed.length === 0) return [];
   if (all.some(isOutOfSpace)) return [];
   const volumes = Object.values(state.volumes);
   const copies = volumes.reduce((most, volume) => Math.max(most, volume.copies), 0);
   const lasting = all.filter(isLasting);
-  const withSpace = lasting.filter(({ full }) => !full);
+  const withSpace = lasting.filter((brick) => !closed.includes(brick));
   const isOneDomain = lacksSecondDomain(state, numbersOf(withSpace), copies, numbersOf(lasting));
   // Drains and rebuilds go first. But a drain may itself wait for space in a second domain.
   if (!isOneDomain && (withSpace.length >= copies || all.some(({ moving }) => moving))) return [];
@@ -62,9 +70,9 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
   return withSpace.filter((brick) => isBelowShare(state, brick) && !mayHaveEveryChunk(brick));
 }
 
-/** Rebalancing does not wait for idle hosts while a brick is full: they need the space. */
-export function waitsForIdleHosts({ rebalance, bricks }: ClusterState): boolean {
-  return rebalance === "idle" && !Object.values(bricks).some(({ full }) => full);
+/** Rebalancing does not wait for idle hosts while they, or missing copies, need the space. */
+export function waitsForIdleHosts(state: ClusterState): boolean {
+  return state.rebalance === "idle" && closedBricks(state).length === 0;
 }
 
 /** The bricks that rebalancing can move chunks to now, comma-separated (empty if none). */

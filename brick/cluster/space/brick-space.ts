@@ -18,6 +18,9 @@ type Pace = "free" | "short" | "throttled";
 /** The share of each brick's capacity that background work leaves to hosts. */
 export const hostsShare = 1 / 10;
 
+/** The cluster state has a brick's used space in steps of this share of its capacity. */
+export const usedStepShare = 1 / 64;
+
 const purposes = {
   /** A host's new data. */
   new: (brick) => !brick.full,
@@ -27,6 +30,10 @@ const purposes = {
   unsharing: (brick) => !brick.full && slackBytesOf(brick) > reserveBytesOf(brick) / 8,
   /** Work that no host waits for, and that makes the brick's data take more space. */
   background: (brick) => slackShareOf(brick) >= hostsShare,
+  /** Like `background`, but hidden bytes count as free: a rebuild must not wait for compaction. */
+  repair: (brick) =>
+    slackShareOf(brick) >= hostsShare ||
+    freeBytesOf(brick) >= (hostsShare + usedStepShare) * brick.capacityBytes,
 } satisfies Record<string, (brick: BrickRecord) => boolean>;
 
 /** Whether the brick has space for this purpose. It may still be down, draining or a spare. */
@@ -185,7 +192,15 @@ export function slackShareOf(brick: BrickRecord): number {
   return isReachable(brick) && capacityBytes > 0 ? slackBytesOf(brick) / capacityBytes : 1;
 }
 
+/** Cached by the state's immutable `bricks` table, because every stored chunk needs it. */
+const tightTables = new WeakMap<ClusterState["bricks"], boolean>();
+
 /** Whether some brick that is up has only the space left that is kept for hosts. */
 export function isAnyBrickTight({ bricks }: ClusterState): boolean {
-  return Object.values(bricks).some((brick) => !mayTake(brick, "background"));
+  let isTight = tightTables.get(bricks);
+  if (isTight === undefined) {
+    isTight = Object.values(bricks).some((brick) => !mayTake(brick, "background"));
+    tightTables.set(bricks, isTight);
+  }
+  return isTight;
 }

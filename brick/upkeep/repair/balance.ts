@@ -1,12 +1,15 @@
 import type { BrickHealth } from "../../cluster/brick-reports.ts";
-import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
+import { type BrickRecord, brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import {
   balanceGoal,
+  closedBricks,
   strandedBricks,
   waitsForIdleHosts,
 } from "../../cluster/placement/fair-share.ts";
 import { volumesWithPin } from "../../cluster/placement/pins.ts";
 import { copiesFor, type RecordRedundancy } from "../../cluster/placement/redundancy.ts";
+import { mayMove } from "../../cluster/space/background.ts";
+import { mayTake } from "../../cluster/space/brick-space.ts";
 import type { MapService } from "../../map/map-service.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import type { Platform } from "../../platform/platform.ts";
@@ -14,7 +17,7 @@ import type { TimeShare } from "../../platform/time-share.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { ShardWalk } from "../walk/shard-walk.ts";
 import { planMoves } from "./balance-plan.ts";
-import type { ChunkMover, Move } from "./chunk-mover.ts";
+import type { ChunkMover, Move, Relocation } from "./chunk-mover.ts";
 import { extentsByChunk } from "./repair-plan.ts";
 
 /** The brick counts as idle once it has served no initiator for this long. */
@@ -51,13 +54,14 @@ export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced
       const pinned = volumesWithPin(deps.state(), shard);
       return [goal, ...pinned.map(({ uuid, pin }) => `${uuid}@${pin}`)].join();
     },
-    mayRun: (_replica, walk) => walk.isDue(deps.platform.clock.nowMs()) && mayMove(deps),
+    mayRun: (_replica, walk) => walk.isDue(deps.platform.clock.nowMs()) && mayRun(deps),
     visit: (page) => {
       const repeat = () => page.walk.repeatBy(deps.platform.clock.nowMs() + retryMs);
       const moves = movesIn(deps, page.entries);
       // Hosts are refused once the last pass is over, so the space that it frees must show before.
       // Other moves must not count, because overwrites keep calling for them.
-      const freesSpace = moves.some((move) => leavesFullBrick(deps.state(), move));
+      const closed = closedBricks(deps.state());
+      const freesSpace = moves.some(({ to }) => closed.includes(formerBrickOf(deps.state(), to)));
       if (freesSpace && strandedBricks(deps.state()).length > 0) repeat();
       return deps.mover.move(page, moves, {
         urgency: "balance",
@@ -77,16 +81,15 @@ export function addBalance(deps: BalanceDeps): () => Pick<BrickHealth, "balanced
 }
 
 /** A copy or fragment leaves the first of its sources that is not kept. */
-function leavesFullBrick(state: ClusterState, { to }: Move): boolean {
-  const from = to.sources.find((brick) => !to.kept.includes(brick))!;
-  return brickOf(state, from)!.full;
+function formerBrickOf(state: ClusterState, to: Relocation): BrickRecord {
+  return brickOf(state, to.sources.find((brick) => !to.kept.includes(brick))!)!;
 }
 
-function mayMove({ state, share, isInOrder, isRepairing }: BalanceDeps): boolean {
+function mayRun({ state, share, isInOrder, isRepairing }: BalanceDeps): boolean {
   const mode = state().rebalance;
   const isWanted = !waitsForIdleHosts(state()) || share.quietMs() >= quietAfterMs;
-  // If a brick is full, repair may be waiting for the space that the moves free.
-  const isAwaited = Object.values(state().bricks).some(({ full }) => full);
+  // Repair may be waiting for the space that the moves free.
+  const isAwaited = Object.values(state().bricks).some((it) => it.full || !mayTake(it, "repair"));
   return mode !== "off" && isWanted && (isInOrder() || (isAwaited && !isRepairing()));
 }
 
@@ -99,7 +102,10 @@ function movesIn(deps: BalanceDeps, entries: readonly TableEntry[]): Move[] {
     for (const [extent] of extentsByChunk(entry.value.extents)) {
       // A chunk moves with the copies that it has, because its raise may be waiting for this space.
       const kept = { copies: copiesFor(wanted, extent!).copiesMade, pins: wanted.pins };
-      for (const to of planMoves(state, kept, extent!)) moves.push({ entry, to });
+      for (const to of planMoves(state, kept, extent!)) {
+        const target = brickOf(state, to.targets[0]!)!;
+        if (mayMove(formerBrickOf(state, to), target)) moves.push({ entry, to });
+      }
     }
   }
   return moves;

@@ -1,9 +1,11 @@
 import { getKeysMax } from "../../chunk/chunk-messages.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { isCatchingUp } from "../../cluster/space/background.ts";
 import { hostsShare } from "../../cluster/space/brick-space.ts";
 import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { KiB, MiB } from "../../sizes.ts";
+import { type BrickNumber, KiB, MiB } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import {
   type CopyOutcome,
@@ -26,10 +28,10 @@ const requestMsMax = 1000;
 /** The most requests that may wait. Further ones fail, and are repeated by the next walk. */
 const requestsMax = 256;
 /**
- * Primaries stop raising redundancy at `hostsShare`, but know this brick's space only from its
- * last report. So the brick itself refuses such copies below this free share of its capacity.
+ * Primaries stop at `hostsShare`, but know this brick's space only from its last report. So the
+ * brick itself refuses copies below this free share of its capacity.
  */
-const raiseFreeShareMin = (3 / 4) * hostsShare;
+const freeShareMin = (3 / 4) * hostsShare;
 
 /** A request that has not been answered yet. */
 interface Pending {
@@ -45,6 +47,8 @@ interface Pending {
 interface ServiceDeps {
   readonly platform: Platform;
   readonly calls: Calls;
+  readonly self: BrickNumber;
+  readonly state: () => ClusterState;
   readonly store: Store;
   readonly share: TimeShare;
   /** Limits the copies to this brick even while hosts are idle, so that tests can watch them. */
@@ -168,14 +172,11 @@ export class CopyService {
   }
 
   /** Copies chunks that have the same first source, which reads them in the order of its log. */
-  async #copyTogether({ request, outcomes }: Pending, indexes: readonly number[]): Promise<void> {
+  async #copyTogether({ request, outcomes }: Pending, taken: readonly number[]): Promise<void> {
     const { calls, store } = this.#deps;
-    const { freeBytes, capacityBytes } = store.space();
-    const leftBytes = freeBytes - this.#inFlightBytes;
-    if (request.urgency === "raise" && leftBytes < raiseFreeShareMin * capacityBytes) {
-      for (const at of indexes) outcomes[at] = "failed";
-      return;
-    }
+    const indexes = taken.slice(0, this.#fittingCount(request, taken));
+    for (const at of taken.slice(indexes.length)) outcomes[at] = "failed";
+    if (indexes.length === 0) return;
     const wanted = indexes.map((at) => request.chunks[at]!);
     const [source] = wanted[0]!.sources;
     const keys = wanted.map(({ key }) => key);
@@ -189,6 +190,22 @@ export class CopyService {
     await Promise.all(kept);
     this.#inFlightBytes -= bytes;
     fetched?.release();
+  }
+
+  /** How many of these chunks of the request leave hosts their space. */
+  #fittingCount({ urgency, chunks }: CopyRequest, indexes: readonly number[]): number {
+    const { store, state, self } = this.#deps;
+    // Rebalancing ends before this brick is as full as the others.
+    if (urgency === "balance") return indexes.length;
+    const { freeBytes, capacityBytes } = store.space();
+    let leftBytes = freeBytes - this.#inFlightBytes;
+    for (const [count, at] of indexes.entries()) {
+      const { chunkBytes, sources } = chunks[at]!;
+      const isExempt = urgency === "repair" && isCatchingUp(state(), self, sources);
+      if (leftBytes < freeShareMin * capacityBytes && !isExempt) return count;
+      leftBytes -= chunkBytes;
+    }
+    return indexes.length;
   }
 
   /** Stores the chunk. If the first source has not sent it, the others are asked. */

@@ -1,11 +1,20 @@
 import { codedBytesMin } from "../../chunk/fragment.ts";
 import type { ColdForm } from "../../cluster/branches.ts";
-import { brickOf, type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+import {
+  type BrickRecord,
+  brickOf,
+  type ClusterState,
+  isReachable,
+  keptVolumes,
+} from "../../cluster/cluster-state.ts";
+import { isLasting, stays } from "../../cluster/placement/placement.ts";
 import {
   copiesFor,
   isWriteUnsafe,
+  needsDrainingCopy,
   type RecordRedundancy,
 } from "../../cluster/placement/redundancy.ts";
+import { mayRepairOn } from "../../cluster/space/background.ts";
 import { mayTake } from "../../cluster/space/brick-space.ts";
 import { codeObstacle } from "../../cluster/volume-codes.ts";
 import type { Extent } from "../../map/table/grain.ts";
@@ -15,9 +24,9 @@ import { lacksFragments, planFragmentRepairs } from "./fragment-plan.ts";
 import { planRepairs, type RepairTask } from "./repair-plan.ts";
 
 /**
- * A *repair* gives a chunk back the redundancy that it had, and may take the last free byte. A
- * *raise* adds what an operator has asked for since. No data are at risk while that waits, so it
- * comes after all repairs, leaves hosts their space, and holds up no drain when it is deferred.
+ * A *repair* gives a chunk back the redundancy that it had. A *raise* adds what an operator has
+ * asked for since. No data are at risk while that waits, so it comes after all repairs, and holds
+ * up no drain when it is deferred. Both leave hosts their space (cluster/space/background.ts).
  * Tenants can ask for raises at any time. So these have walks of their own, and never void what
  * repair knows, on which `/ready` and `brick can-stop` depend.
  */
@@ -35,7 +44,7 @@ export function isBeingRaised(wanted: RecordRedundancy): boolean {
   return wanted.copiesMade < wanted.copies || wanted.coded.copiesMade < wanted.coded.copies;
 }
 
-/** A raise, or the move of a fragment out of a crowded failure domain, that has to wait. */
+/** Work that has to wait. A chunk that lacks a copy meanwhile is also `"stuck"`. */
 export interface DeferredTask {
   /** The bytes that no brick can take. 0 if the chunk is left to the coder or to repair. */
   readonly blockedBytes: number;
@@ -67,6 +76,20 @@ function awaitsDomain(state: ClusterState, copies: number, extent: Extent): bool
   return codeObstacle(state, { copies, dataFragments }) === null;
 }
 
+/** Whether the chunk can be read, and a brick without it has no space for repairs. */
+function mayLackSpace(state: ClusterState, { holders }: Extent): boolean {
+  const isClosed = (brick: BrickRecord) =>
+    isLasting(brick) &&
+    !holders.includes(brick.number) &&
+    (brick.full || !mayTake(brick, "repair"));
+  return (
+    holders.some((brick) => isReachable(brickOf(state, brick))) &&
+    Object.values(state.bricks).some(isClosed)
+  );
+}
+
+type Planned = RepairTask | DeferredTask | "stuck";
+
 /** Plans the repair or the raise of the chunk that all these extents name. */
 export function planRedundancy(
   work: "repair" | "raise",
@@ -74,17 +97,25 @@ export function planRedundancy(
   wanted: RecordRedundancy,
   { grain, extents }: { grain: number; extents: readonly Extent[] },
   isLeftToCoder: (extent: Extent) => boolean,
-): (RepairTask | DeferredTask | "stuck")[] {
+): Planned[] {
   const extent = extents.reduce((a, b) => (b.holders.length < a.holders.length ? b : a));
   const plan = (copies: number, hasSpace?: (brick: BrickNumber) => boolean) =>
     extent.dataFragments === undefined
       ? planRepairs(state, { copies, pins: wanted.pins }, grain, extents, hasSpace)
       : planFragmentRepairs(state, copies, grain, extent, hasSpace);
   const { copies, copiesMade } = copiesFor(wanted, extent);
-  const repairs = plan(copiesMade);
+  const repairs = plan(copiesMade, (brick) => mayRepairOn(state, brick, extent.holders));
   if (work === "repair") {
-    const isWaiting = repairs.length === 0 && awaitsDomain(state, copiesMade, extent);
-    return isWaiting ? [{ blockedBytes: partBytesOf(extent) }] : repairs;
+    const blocked = { blockedBytes: partBytesOf(extent) };
+    if (repairs.length === 0) return awaitsDomain(state, copiesMade, extent) ? [blocked] : [];
+    if (!repairs.includes("stuck") || !mayLackSpace(state, extent)) return repairs;
+    // Copies that only wait to leave a crowded failure domain keep no rebuild from ending.
+    const isWhole =
+      extent.dataFragments === undefined &&
+      extent.holders.filter((brick) => stays(state, brick)).length >= copiesMade &&
+      !needsDrainingCopy(state, extent.holders, copiesMade);
+    if (isWhole) return [blocked];
+    return repairs.flatMap<Planned>((task) => (task === "stuck" ? [task, blocked] : [task]));
   }
   if (copiesMade === copies || repairs.some((task) => task !== "stuck")) {
     return repairs.map(() => ({ blockedBytes: 0 }));

@@ -48,8 +48,8 @@ export interface RepairProgress {
   readonly short: number;
   /** How many of the `short` extents cannot be repaired until more bricks are up or have space. */
   readonly stuck: number;
-  /** The bytes of raises (raise-plan.ts) that no brick can take now. They are not in `short`. */
-  readonly blockedBytes: number;
+  /** The bytes of repairs, and of raises (raise-plan.ts), that no brick can take now. */
+  readonly blockedBytes: { readonly repair: number; readonly raise: number };
   /**
    * Bytes still to copy, and the current rate. Each is 0 if there is none or it is not known yet.
    */
@@ -243,7 +243,7 @@ export class Repair {
     const state = this.#deps.state();
     let short = 0;
     let stuck = 0;
-    let blockedBytes = 0;
+    const blockedBytes = { repair: 0, raise: 0 };
     let leftBytes = 0;
     const leftOf = new Map<BrickNumber, number>();
     const singleHolders = new Set<BrickNumber>();
@@ -254,7 +254,8 @@ export class Repair {
       short += walk.left;
       stuck += walk.stuck;
       const raise = this.#raiseOf(replica);
-      blockedBytes += raise?.deferred.blockedBytes ?? 0;
+      blockedBytes.repair += walk.deferred.blockedBytes;
+      blockedBytes.raise += raise?.deferred.blockedBytes ?? 0;
       for (const brick of walk.singleHolders) singleHolders.add(brick);
       for (const holders of walk.thinHolders) thin.set(holders.join(), holders);
       for (const [brick, bytes] of [...walk.leftBytes, ...(raise?.leftBytes ?? [])]) {

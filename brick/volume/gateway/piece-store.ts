@@ -1,4 +1,5 @@
 import { replacingOrder } from "../../cluster/placement/placement.ts";
+import { backgroundOrder } from "../../cluster/space/background.ts";
 import { verdict } from "../../cluster/space/verdict.ts";
 import { type Extent, hasChunk } from "../../map/table/grain.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
@@ -51,8 +52,9 @@ export class PieceStore implements StoreHandle {
     this.#piece = piece;
     this.#chunk = chunk;
     this.#done = done;
-    const before = storedLate.get(piece);
-    this.#store(before ? { ...chunk, ...before } : chunk, () => this.#tryAsOverwrite());
+    const preferred = backgroundOrder(attached.state(), attached.record, chunk.key);
+    const placed = storedLate.get(piece) ?? (preferred && { preferred });
+    this.#store(placed ? { ...chunk, ...placed } : chunk, () => this.#tryAsOverwrite());
   }
 
   abandon(): void {

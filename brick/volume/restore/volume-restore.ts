@@ -11,9 +11,11 @@ import {
   unrestoredGrains,
 } from "../../cluster/records/restore.ts";
 import type { BackupGrain, VolumeBackup } from "../../cluster/snapshot-source.ts";
+import { hostsSpaceText, mayWriteInBackground } from "../../cluster/space/background.ts";
 import { mayTake } from "../../cluster/space/brick-space.ts";
 import { changesForm, widthOf } from "../../cluster/volume-codes.ts";
 import type { MapLookupReply } from "../../map/messages/map-messages.ts";
+import { sizeText } from "../../metrics/size-text.ts";
 import type { Clock, TimerHandle } from "../../platform/platform.ts";
 import { grainBytes } from "../../sizes.ts";
 import type { AttachedVolume, GatewayDeps } from "../gateway/attached-volume.ts";
@@ -207,7 +209,7 @@ export class VolumeRestore implements Restoring {
     // The cursor may have passed a grain that `#here` has since forgotten.
     if (this.#isMissing(this.#here.upTo)) this.#next = Math.min(this.#next, this.#here.upTo);
     while (this.#next < this.#here.endGrain && !this.#isMissing(this.#next)) this.#next += 1;
-    if (this.#awaitsConversion()) return null;
+    if (this.#awaitsSpace()) return null;
     if (this.#next >= this.#here.endGrain) return this.#retryRun();
     const run = this.#missingFrom(this.#next, fetchGrainsMax);
     this.#next += run.count;
@@ -244,8 +246,9 @@ export class VolumeRestore implements Restoring {
     return this.#attached.record.restore?.isLossAccepted === true;
   }
 
-  #awaitsConversion(): boolean {
-    return awaitsConversion(this.#attached.state(), this.#attached.record);
+  #awaitsSpace(): boolean {
+    const [state, { record }] = [this.#attached.state(), this.#attached];
+    return awaitsConversion(state, record) || !mayWriteInBackground(state, record);
   }
 
   #missingFrom(firstGrain: number, countMax: number): Run {
@@ -408,8 +411,11 @@ export class VolumeRestore implements Restoring {
     const damage = ranges.length === 0 ? undefined : { ranges, passedBytes };
     const doneBytes = Math.min(passedBytes, ranges[0]?.[0] ?? passedBytes);
     // A paused restore retries only what hosts wait for, so any other error is out of date.
-    const isIdle = this.#awaitsConversion() && this.#waiters.size === 0;
-    const fault = isIdle ? "" : this.#fault.slice(0, restoreFaultMax);
+    const isIdle = this.#awaitsSpace() && this.#waiters.size === 0;
+    // Coding or compression may free space, but otherwise only an operator can.
+    const needsOperator = !changesForm(record) && doneBytes < restore.sizeBytes;
+    const pause = needsOperator ? spaceText(record, restore.sizeBytes - doneBytes) : "";
+    const fault = isIdle ? pause : this.#fault.slice(0, restoreFaultMax);
     const noted = [restore.doneBytes, restore.fault, restore.damage];
     if (isDeepStrictEqual([doneBytes, fault, damage], noted)) return;
     this.#deps.submit({
@@ -421,6 +427,11 @@ export class VolumeRestore implements Restoring {
       ...(damage && { damage }),
     });
   }
+}
+
+function spaceText({ restore, copies }: VolumeRecord, leftBytes: number): string {
+  const neededBytes = copies * Math.min(leftBytes, restore?.dataBytes ?? leftBytes);
+  return `it needs up to ${sizeText(neededBytes)} more, as ${hostsSpaceText}: add a brick, or delete something`;
 }
 
 /** Data arrive as copies. If those filled the bricks, hosts and the conversion would stop. */

@@ -8,12 +8,12 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { secondDomainBytes } from "../../../brick/cluster/placement/fill-weights.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
+import { hostsSpaceText } from "../../../brick/cluster/space/background.ts";
 import { freeBytesOf, hostsShare } from "../../../brick/cluster/space/brick-space.ts";
 import { type Code, changesForm, costOf, widthOf } from "../../../brick/cluster/volume-codes.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type Facts, isCounted } from "../../health/safety.ts";
 import { codingOf } from "../../health/volumes/coding.ts";
-import { hostsSpaceText } from "../../health/volumes/copy-limit.ts";
 import { type BrickStats, mappedBytes } from "../../node/brick-stats.ts";
 
 /**
@@ -36,8 +36,8 @@ export function drainNeed(facts: Facts, { number, usedBytes, spare }: BrickRecor
   const running = others.filter(({ brick }) => isReachable(brick));
   return {
     neededBytes: spare ? 0 : usedBytes,
-    spaceBytes: sumOf(running, ({ freeBytes }) => freeBytes) - comingBytes(facts),
-    where: "on the other running bricks",
+    spaceBytes: sumOf(running, ({ growBytes }) => growBytes) - comingBytes(facts),
+    where: `on the other running bricks, as ${hostsSpaceText}`,
     ...(running.length < others.length && { advice: "start the bricks that are down" }),
   };
 }
@@ -48,33 +48,34 @@ const outsideText = "outside the largest failure domain, which must not get all 
 export function drainDomainNeed(facts: Facts, drained: BrickRecord): SpaceNeed {
   const draining = { ...drained, status: "draining" as const };
   const state = { ...facts.state, bricks: { ...facts.state.bricks, [drained.number]: draining } };
-  const spaceBytes = outsideBytes({ ...facts, state }, "freeBytes");
+  const spaceBytes = outsideBytes({ ...facts, state });
   // A drain within the largest domain makes nothing worse, even if the data do not fit already.
-  const isReduced = spaceBytes < outsideBytes(facts, "freeBytes");
+  const isReduced = spaceBytes < outsideBytes(facts);
   return { neededBytes: isReduced ? protectedBytes(facts) : 0, spaceBytes, where: outsideText };
 }
 
 /** One copy of restored data must fit outside the largest failure domain. */
 export function restoreDomainNeed(facts: Facts, code: Code, dataBytes: number): SpaceNeed {
-  const keptBytes = protectedBytes(facts, Object.values(facts.state.deleted));
   return {
     neededBytes: code.copies > 1 ? dataBytes : 0,
-    spaceBytes: outsideBytes(facts, "freeBytes") - keptBytes,
+    spaceBytes: outsideBytes(facts) - protectedBytes(facts),
     where: outsideText,
     advice: "give --force if the cluster has much of the data already",
   };
 }
 
-/** The used and the `open` space outside the largest failure domain. May be infinite. */
-function outsideBytes(facts: Facts, open: "freeBytes" | "growBytes"): number {
-  const sizes = spacesOf(facts).map((it) => [it.brick.number, it.usedBytes + it[open]] as const);
+/** What background work may fill outside the largest failure domain. May be infinite. */
+function outsideBytes(facts: Facts): number {
+  const sizes = spacesOf(facts).map(
+    (it) => [it.brick.number, it.usedBytes + it.growBytes] as const,
+  );
   return secondDomainBytes(facts.state, new Map(sizes));
 }
 
-/** A low estimate for one copy of all data that have redundancy, without the `ignored` volumes. */
-function protectedBytes(facts: Facts, ignored: readonly VolumeRecord[] = []): number {
+/** A low estimate for one copy of all data that have redundancy. */
+function protectedBytes(facts: Facts): number {
   const { counted = [], others = [] } = Object.groupBy(keptVolumes(facts.state), (volume) =>
-    copiesMadeOf(volume) > 1 && !ignored.includes(volume) ? "counted" : "others",
+    copiesMadeOf(volume) > 1 ? "counted" : "others",
   );
   if (counted.length === 0) return 0;
   const { sizeOf } = sizesIn(facts);
@@ -102,18 +103,15 @@ export function pinNeed(facts: Facts, volume: VolumeRecord, number: BrickNumber)
   };
 }
 
-/** A restore of `dataBytes` in one copy. Deleted volumes make way for it, as for a host's data. */
+/** A restore of `dataBytes` in one copy. */
 export function restoreNeed(facts: Facts, code: Code, dataBytes: number): SpaceNeed {
   const spaces = spacesOf(facts);
-  const deletedBytes = storedBy(sizesIn(facts), Object.values(facts.state.deleted));
-  const isCoded = code.dataFragments !== undefined;
-  const openBytes = sumOf(spaces, (space) => (isCoded ? space.growBytes : space.freeBytes));
+  const destroy = Object.keys(facts.state.deleted).length > 0 ? "destroy deleted volumes, " : "";
   return {
     neededBytes: dataBytes * Math.min(spaces.length, costOf(code)),
-    spaceBytes: openBytes + deletedBytes - comingBytes(facts),
-    where: `on the bricks after running restores and rebuilds${isCoded ? `, as ${hostsSpaceText}` : ""}`,
-    advice:
-      "choose other --copies, --code or --compress, give --force if the cluster has much of the data already, restore to a file",
+    spaceBytes: sumOf(spaces, ({ growBytes }) => growBytes) - comingBytes(facts),
+    where: `on the bricks after running restores and rebuilds, as ${hostsSpaceText}`,
+    advice: `${destroy}choose other --copies, --code or --compress, give --force if the cluster has much of the data already, restore to a file`,
   };
 }
 
@@ -162,13 +160,13 @@ export function formNeeds(
   const advice = "choose from `endisk volume codes`";
   const needs = widthOf(next) > widthOf(old) ? [further, apart] : [further];
   if (old.copies === 1 && next.copies > 1) {
-    const spaceBytes = outsideBytes(facts, "growBytes") - protectedBytes(facts);
+    const spaceBytes = outsideBytes(facts) - protectedBytes(facts);
     needs.push({ neededBytes: copyBytes, spaceBytes, where: outsideText });
   }
   return needs.map((need) => ({ ...need, advice }));
 }
 
-/** Each lasting brick's space, and the part that a raise may take. One that is down will return. */
+/** Each lasting brick's space, and the part for background work. One that is down will return. */
 function spacesOf({ state, stats }: Facts) {
   return Object.values(state.bricks)
     .filter(isLasting)

@@ -10,7 +10,7 @@ import {
   isLasting,
 } from "../../../brick/cluster/placement/failure-domain.ts";
 import { machineName } from "../../../brick/cluster/placement/machines.ts";
-import { freeBytesOf } from "../../../brick/cluster/space/brick-space.ts";
+import { freeBytesOf, mayTake } from "../../../brick/cluster/space/brick-space.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { voteSpread } from "../../planning/voters.ts";
 import { counted, listText } from "../../state/counted-text.ts";
@@ -116,7 +116,8 @@ function copiesTogether({ state, stats }: HealthInput, bricks: readonly BrickRec
       const open = others.filter((brick) => isReachable(brick));
       let advice = "wait";
       if (open.length === 0) advice = "start the bricks that are down";
-      else if (open.every(({ full }) => full)) advice = "add space in another failure domain";
+      else if (open.every((it) => it.full || !mayTake(it, "repair")))
+        advice = "add space in another failure domain";
       return {
         code: "copies_together",
         subject: "cluster",

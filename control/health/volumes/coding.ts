@@ -1,6 +1,7 @@
 import { branchesReadBy } from "../../../brick/cluster/branches.ts";
 import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
+import { hostsSpaceText } from "../../../brick/cluster/space/background.ts";
 import { isAnyBrickTight } from "../../../brick/cluster/space/brick-space.ts";
 import {
   canCodeNow,
@@ -17,7 +18,6 @@ import { progressView } from "../../api/resources/fields.ts";
 import { codeCounts } from "../../node/brick-stats.ts";
 import { bricksText, isAre, protectionName } from "../../state/counted-text.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
-import { hostsSpaceText } from "./copy-limit.ts";
 
 /** How far erasure coding and compression have come, from the counts of the shards' primaries. */
 

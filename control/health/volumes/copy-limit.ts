@@ -7,7 +7,8 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { isShardLost, shardLosses } from "../../../brick/cluster/losses.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
-import { hostsShare, mayTake } from "../../../brick/cluster/space/brick-space.ts";
+import { hostsSpaceText } from "../../../brick/cluster/space/background.ts";
+import { mayTake } from "../../../brick/cluster/space/brick-space.ts";
 import {
   codeObstacle,
   offeredCodeOf,
@@ -56,16 +57,25 @@ export function copyLimit(state: ClusterState): CopyLimit | null {
   return { what, advice: `${add}, or destroy it now: ${riddanceText(state, first.uuid)}` };
 }
 
-/** Why work that takes more space stops before the bricks are full. */
-export const hostsSpaceText = `the last ${100 * hostsShare} % of a brick are left to hosts`;
+/** Why missing copies of `blockedBytes` are not made. Null unless that is for lack of space. */
+export function rebuildLimit(state: ClusterState, blockedBytes: number): CopyLimit | null {
+  if (blockedBytes === 0 || !isTight(state)) return null;
+  return {
+    what: `${sizeText(blockedBytes)} of copies do not fit, as ${hostsSpaceText}`,
+    advice: "add a brick, or free some space",
+  };
+}
+
+function isTight({ bricks }: ClusterState): boolean {
+  return Object.values(bricks).some(
+    (brick) => isLasting(brick) && (brick.full || !mayTake(brick, "background")),
+  );
+}
 
 /** Why further copies of `blockedBytes` are not made. Null unless that is for lack of space. */
 export function raiseLimit(state: ClusterState, blockedBytes: number): CopyLimit | null {
   const volume = widenedVolumes(state).at(-1);
-  const isTight = Object.values(state.bricks).some(
-    (brick) => isLasting(brick) && (brick.full || !mayTake(brick, "background")),
-  );
-  if (volume === undefined || blockedBytes === 0 || !isTight) return null;
+  if (volume === undefined || blockedBytes === 0 || !isTight(state)) return null;
   const { name, copiesMade, dataFragments } = volume;
   const code = offeredCodeOf({ copies: copiesMade!, dataFragments });
   const back = code

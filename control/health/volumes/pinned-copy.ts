@@ -3,6 +3,7 @@ import {
   type ClusterState,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import { hostsSpaceText } from "../../../brick/cluster/space/background.ts";
 import { mayTake } from "../../../brick/cluster/space/brick-space.ts";
 import { progressOf } from "../../../brick/metrics/progress.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
@@ -10,7 +11,6 @@ import type { Volume } from "../../api/resources/cluster-resources.ts";
 import { progressView } from "../../api/resources/fields.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
 import type { HealthInput } from "../health-input.ts";
-import { hostsSpaceText } from "./copy-limit.ts";
 
 /** The progress of a volume's pinned copy; undefined if it has none. */
 export function pinnedCopyOf(

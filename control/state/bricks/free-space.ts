@@ -7,17 +7,13 @@ import { areTooFew } from "../../../brick/cluster/placement/failure-domain.ts";
 import { leavingForSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { freeBytesOf, isCounting } from "../../../brick/cluster/space/brick-space.ts";
-import { areBricksFull } from "../../../brick/cluster/space/verdict.ts";
+import { areBricksFull, verdict } from "../../../brick/cluster/space/verdict.ts";
 
-/** Decides when deleted volumes and old recovery points are destroyed to make space for writes. */
+/** Decides when deleted volumes are destroyed to make space for hosts. */
 
-/** Below this fraction of free space, a brick cannot afford to keep deleted volumes. */
+/** With this share of the space free, the state machine refuses to destroy one early. */
 const freeShareMin = 1 / 10;
-/** Below this higher free fraction, journals are shortened and old backup snapshots deleted. */
-export const earlyFreeShareMin = 1.5 * freeShareMin;
-/**
- * A shortage must last this long before a deleted volume is destroyed, unless writes are blocked.
- */
+/** Writes that wait this long, as for a dead brick, are as good as refused. */
 const shortageMsMin = 10 * 60_000;
 /** The copy count assumed if there are no volumes. It matches the command line's default. */
 const copiesDefault = 2;
@@ -48,10 +44,15 @@ export function isShortOfSpace(state: ClusterState, freeShare = freeShareMin): b
   return isShort && withoutSpace.some((brick) => isReachable(brick));
 }
 
+/** Whether new data wait for space or are refused, and the running bricks have little left. */
+export function areWritesHeldUp(state: ClusterState): boolean {
+  const widest = { copies: replicasWanted(state), degradedWrites: true };
+  return isShortOfSpace(state) && verdict(state, widest).is !== "write";
+}
+
 /**
- * Whether a space shortage that began at `sinceMs` is real. After a restart or a shard handover,
- * bricks appear fuller than they are until they have recounted their garbage. If they are still
- * full after searching for garbage, the shortage is certain at once, because writes are blocked.
+ * Whether writes that are held up since `sinceMs` would fail. Garbage collection or a brick that
+ * returns may let them go on. If neither can, that is certain at once.
  */
 export function isShortageCertain(state: ClusterState, sinceMs: number, nowMs: number): boolean {
   return nowMs - sinceMs >= shortageMsMin || areBricksFull(state, replicasWanted(state));

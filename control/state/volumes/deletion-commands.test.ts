@@ -159,19 +159,23 @@ test("the oldest deleted volume is destroyed early only if running bricks lack s
   assert.equal(cluster.refused(destroy("space")), "not_now");
   cluster.up(2);
   cluster.up(3);
-  fill(cluster, 2, 901);
+  for (const number of [1, 2]) fill(cluster, number, 990, true);
   assert.deepEqual(due(cluster.state, 600), [[uuid(101), "space"]]);
   cluster.down(1);
   cluster.down(2);
   assert.deepEqual(due(cluster.state, 600), [], "full bricks that are away may have space by now");
 });
 
-test("low space destroys deleted volumes only after ten minutes, or if writes are blocked", () => {
+test("deleted volumes go only if writes would be refused, or have waited for ten minutes", () => {
   const cluster = withDisk();
   cluster.ok(deletion(disk, keepDeletedMs));
   for (const number of [1, 2, 3]) fill(cluster, number, 950);
+  assert.deepEqual(due(cluster.state, 60 * 60_000, 0), [], "writes still fit");
+  fill(cluster, 1, 990, true);
+  cluster.down(3);
   assert.deepEqual(due(cluster.state, 9 * 60_000, 0), []);
   assert.deepEqual(due(cluster.state, 10 * 60_000, 0), [[disk, "space"]]);
+  cluster.up(3);
   const space = { capacityBytes: 1000, usedBytes: 990, full: true, health: noHealth };
   for (const reclaiming of [true, false]) {
     const pressure = { ...noPressure, reclaiming };
@@ -188,7 +192,7 @@ test("one full file system destroys no deleted volume while the other bricks tak
   const pressure = { ...noPressure, outOfSpace: true };
   cluster.ok({ type: "brickSpace", number: 3, ...space, pressure });
   assert.deepEqual(due(cluster.state, 600), []);
-  fill(cluster, 2, 901);
+  fill(cluster, 2, 990, true);
   assert.deepEqual(due(cluster.state, 600), [[disk, "space"]], "writes need both of the others");
 });
 

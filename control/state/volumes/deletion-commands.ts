@@ -4,7 +4,6 @@ import {
   type ClusterState,
   type DeletedVolume,
   isHeld,
-  replicasWanted,
   type VolumeRecord,
   volumeByUuid,
   volumeNamed,
@@ -13,13 +12,12 @@ import { own } from "../../../brick/cluster/records/accounts.ts";
 import { guestOf } from "../../../brick/cluster/records/guests.ts";
 import { inheritedLabels, labelled } from "../../../brick/cluster/records/labels.ts";
 import { quotaPercents, reachedPercent } from "../../../brick/cluster/records/projects.ts";
-import { areBricksFull } from "../../../brick/cluster/space/verdict.ts";
 import { destroyedForSpace, isSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { oldestOfBusiest, withoutBusiest } from "../../../brick/rpc/eviction.ts";
 import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
 import { restoreObstacle } from "../backups/restore-commands.ts";
-import { isShortageCertain, isShortOfSpace } from "../bricks/free-space.ts";
+import { areWritesHeldUp, isShortageCertain, isShortOfSpace } from "../bricks/free-space.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { type CommandIn, counter, id128, plainCommand } from "../command-row.ts";
 import { counted } from "../counted-text.ts";
@@ -331,10 +329,9 @@ function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {
 }
 
 /**
- * The deleted volumes to destroy now: all that have expired, or else the oldest if free space is
- * low. While writes are blocked, each step doubles the number destroyed, because hundreds of
- * volumes may be too small to help. `shortSinceMs` is the cluster time since which `isShortOfSpace`
- * has held.
+ * The deleted volumes to destroy now: all that have expired, or else the oldest if writes would
+ * fail for lack of space. Each step doubles the number destroyed, because hundreds of volumes may
+ * be too small to help. `shortSinceMs` is the cluster time since which `areWritesHeldUp` has held.
  */
 export function destructionsDue(
   state: ClusterState,
@@ -346,12 +343,10 @@ export function destructionsDue(
   if (expired.length > 0) {
     return expired.map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "expired" }));
   }
-  if (oldest.length === 0 || !isShortOfSpace(state)) return [];
+  if (oldest.length === 0 || !areWritesHeldUp(state)) return [];
   if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];
-  const doHostsWait = areBricksFull(state, replicasWanted(state));
-  const made = [state.spaceFreed, state.journalSpaceFreed];
-  if (made.some((freed) => isSpaceComing(freed, nowMs, doHostsWait))) return [];
-  const count = doHostsWait ? Math.max(1, destroyedForSpace(state, nowMs)) : 1;
+  if (isSpaceComing(state.spaceFreed, nowMs, true)) return [];
+  const count = Math.max(1, destroyedForSpace(state, nowMs));
   return oldest.slice(0, count).map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "space" }));
 }
 

@@ -2,7 +2,7 @@ import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { writableBytesOn } from "../../../brick/cluster/placement/fill-weights.ts";
 import { leavingForSpace } from "../../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
-import { isOutOfSpace } from "../../../brick/cluster/space/brick-space.ts";
+import { isAnyBrickTight, isOutOfSpace } from "../../../brick/cluster/space/brick-space.ts";
 import { isComplete } from "../../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../../brick/map/table/grain.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
@@ -28,6 +28,9 @@ const checkEveryMs = 500;
 const refusalLateMs = 30_000;
 /** The operator trims a cluster that has been above 80 % for this long. */
 const trimAfterMs = 15_000;
+/** The operator trims down to this for a rebuild or a drain, and waits this long for their end. */
+const trimmedShareMin = 0.3;
+const movesMsMax = 300_000;
 const ballastName = "ballast";
 const ballastBytes = 1024 * MiB;
 const hostCount = 4;
@@ -135,6 +138,7 @@ export class Occupancy {
         this.counts.overfilled += 1;
         await this.#fillTo(1, () => scene.working());
       }
+      await this.#makeSpaceForCopies();
       if (this.#filledCount <= this.#blocksFor(refusalShareMin)) continue;
       await rest(scene, trimAfterMs);
       await this.#trimTo(this.#usualShare);
@@ -142,6 +146,30 @@ export class Occupancy {
     // Wait first: the loss or drain of a brick may still be reducing the capacity.
     await pause(scene, trimAfterMs);
     await this.#trimTo(this.#usualShare);
+    const endMs = this.#nowMs + movesMsMax;
+    while (this.#nowMs < endMs && (this.#isMoving() || this.#areCopiesBlocked())) {
+      await this.#makeSpaceForCopies();
+      await pause(scene, checkEveryMs);
+    }
+  }
+
+  /** A rebuild or a drain leaves the last tenth to hosts. Status then asks to free some space. */
+  async #makeSpaceForCopies(): Promise<void> {
+    if (!this.#areCopiesBlocked()) return;
+    await this.#trimTo(Math.max(trimmedShareMin, this.#filledCount / this.#blocksFor(1) - 0.1));
+    await pause(this.#scene, trimAfterMs);
+  }
+
+  #areCopiesBlocked(): boolean {
+    return [...this.#scene.cluster.nodes.values()].some(
+      ({ repair, control }) =>
+        isAnyBrickTight(control.state()) && repair.progress().blockedBytes.repair > 0,
+    );
+  }
+
+  #isMoving(): boolean {
+    const bricks = this.#scene.cluster.anyNode()?.control.state().bricks ?? {};
+    return Object.values(bricks).some(({ moving }) => moving);
   }
 
   /** Fills this share of the capacity. Returns false if a write was refused for lack of space. */

@@ -152,7 +152,10 @@ test("a drain that lacks space on a second machine is refused, or waits", async 
   await cluster.submit({ type: "drainBrick", number: 4, drain: true });
   await cluster.run(120_000);
   assert.equal(isAnyTogether(cluster), false);
-  assert.match(await statusText(cluster), /space_exhausted.*outside machine a.*drain 4 --cancel/);
+  assert.match(
+    await statusText(cluster),
+    /space_low.*outside machine a.*drain 4 --cancel.*do not fit/,
+  );
   assert.doesNotMatch(await statusText(cluster), /wait, or `endisk brick drain/);
   await cluster.join();
   await cluster.until(() => !cluster.state.bricks[4]!.moving);

@@ -182,7 +182,7 @@ test("rebalancing makes the space that a drain waits for", async () => {
   const other = await cluster.volume("other");
   await other.fill(128);
   await cluster.submit({ type: "drainBrick", number: 3, drain: true });
-  await cluster.poll(() => waitsFor(cluster, /or space for it/));
+  await cluster.poll(() => waitsFor(cluster, /copies do not fit/));
   await cluster.submit({ type: "setRebalance", mode: "on" });
   await cluster.poll(() => !cluster.state.bricks[3]!.moving, 180_000);
   await other.verify();

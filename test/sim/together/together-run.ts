@@ -172,7 +172,12 @@ class TogetherRun {
     this.#hasCodeMissedBrick ||= jobs.some(
       ({ kind, waitsFor = "" }) => kind === "code" && /(is|are) (down|bypassed)/.test(waitsFor),
     );
-    if (this.#isTooFull() || isCodeBlocked || isCodeTooLate) await this.#addBrick();
+    // Hosts may take the space that a drain has counted on.
+    const isDrainBlocked = jobs.some(
+      ({ kind, waitsFor }) => kind === "drain" && waitsFor?.includes("copies do not fit"),
+    );
+    if (this.#isTooFull() || isCodeBlocked || isCodeTooLate || isDrainBlocked)
+      await this.#addBrick();
   }
 
   #isTooFull(): boolean {
