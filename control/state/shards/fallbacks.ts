@@ -7,7 +7,6 @@ import { volumesIn } from "../../../brick/cluster/losses.ts";
 import { domainCount } from "../../../brick/cluster/placement/failure-domain.ts";
 import type { Fallback } from "../../../brick/cluster/records/fallback.ts";
 import { withoutBackupsOf } from "../backups/backup-snapshots.ts";
-import { withNewEpoch } from "../mirrors/mirror-rules.ts";
 import { kept } from "../tables.ts";
 
 /** How the cluster state keeps a shard's fallback (brick/cluster/records/fallback.ts). */
@@ -50,7 +49,10 @@ export function afterFallingBack(state: ClusterState, shard: number, isLoss: boo
   const detached = new Set(uuids);
   for (const mirror of Object.values(state.mirrors)) {
     if (!mirror.members.some(({ uuid }) => uuids.has(uuid))) continue;
-    after = withNewEpoch(after, { ...mirror, mayHaveReverted: true }, undefined);
+    const epoch = after.attachmentEpochNext;
+    const reverted = { ...mirror, epoch, mayHaveReverted: true } as const;
+    const mirrors = { ...after.mirrors, [mirror.id]: reverted };
+    after = { ...after, mirrors, attachmentEpochNext: epoch + 1 };
     for (const { uuid } of mirror.members) detached.add(uuid);
   }
   return { ...after, attachments: kept(after.attachments, (_held, uuid) => !detached.has(uuid)) };
