@@ -96,7 +96,7 @@ test("status is not OK while a disk hangs", async () => {
   await watch(cluster);
   const problems = await problemsAt(cluster, leader);
   const told = problems.flatMap((problem) => [problem, ...problem.effects]).map(({ what }) => what);
-  assert.ok(told.includes("commands to volume disk0 take more than 5 s"), told.join());
+  assert.match(told[0]!, new RegExp(`^the disk of brick ${gateway} hangs`));
   dials.syncMs = [1, 1];
   await untilProblems(cluster, leader, []);
 });

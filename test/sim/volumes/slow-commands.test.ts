@@ -5,6 +5,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { slowLinesMax } from "../../../brick/volume/slow-commands.ts";
 import { VolumeTask } from "../../../brick/volume/volume.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { backupRecord, TestBackup } from "../testing/test-backup.ts";
 
@@ -110,10 +111,8 @@ test("a read names the only holder of its chunk, which is down", async () => {
 });
 
 test("a write behind one that has timed out names the lock, and what holds that up", async () => {
-  // Writes need every brick's copy, so none can be bypassed.
-  const { cluster, disk, gateway, backup, lines } = await start({ copies: 3 });
-  if (cluster.raftLeader !== gateway) await cluster.handOver(gateway);
-  hangDisk(cluster, backup);
+  const { cluster, disk, gateway, backup, lines } = await start();
+  cluster.lose(backup, messageType.mapReplica);
   const first = disk.askWrite(gateway, 1, "first");
   assert.equal(await cluster.answerTo(first, 30_000), "fault: unavailable");
   assert.equal(lines.length, 2, "one line in ten seconds");
