@@ -17,7 +17,7 @@ export interface SimRun {
 }
 
 /** "all" leaves these out: a run names them in `also`. */
-const extraGroups: readonly DialGroup[] = ["codes", "projects"];
+const extraGroups: readonly DialGroup[] = ["codes", "projects", "blackout"];
 
 const shortRun = { dials: "all", short: true } as const;
 
@@ -26,6 +26,7 @@ export const quickSeeds: readonly SimRun[] = [{ ...shortRun, seed: 70_029, brick
 
 /** The seeds of `npm run test:sim`. */
 export const furtherSeeds: readonly SimRun[] = [
+  { ...shortRun, dials: "none", seed: 1, bricks: 3, also: ["blackout"] },
   { ...shortRun, seed: 80_666, bricks: 4, smallBatches: true },
   { ...shortRun, seed: 7_100_005, bricks: 7, also: ["codes"] },
   { ...shortRun, seed: 9_300_010, bricks: 6, also: ["codes", "projects"] },
@@ -59,7 +60,11 @@ export function simOptions(run: SimRun): string[] {
   const { seed, bricks, dials, short, also = [] } = run;
   const length = short ? ["--hours", "0.006", "--pause", "1100"] : ["--hours", "0.04"];
   const isDrawn = (name: DialGroup) => !extraGroups.includes(name) || also.includes(name);
-  const groups = dials === "all" ? dialGroups.filter(isDrawn) : [dials];
-  const faults = ["--dials", groups.join(), ...(run.smallBatches ? ["--small-batches"] : [])];
+  const groups = dials === "all" ? dialGroups.filter(isDrawn) : also;
+  const faults = [
+    "--dials",
+    groups.join() || "none",
+    ...(run.smallBatches ? ["--small-batches"] : []),
+  ];
   return ["--seed", String(seed), "--bricks", String(bricks), ...length, ...faults];
 }

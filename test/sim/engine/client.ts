@@ -72,7 +72,8 @@ export class Client {
     return true;
   }
 
-  async write(volume: Volume, firstSector: number, count: number, zero: boolean): Promise<void> {
+  /** Resolves to the code of the fault, or to null. */
+  async write(volume: Volume, firstSector: number, count: number, zero: boolean) {
     const ticket = this.#histories.startWrite(firstSector, count, zero);
     const offsetBytes = firstSector * sectorBytes;
     const data = zero ? null : Buffer.alloc(count * sectorBytes);
@@ -83,12 +84,13 @@ export class Client {
         : await this.#writeLent(volume, offsetBytes, data);
     if (!result.ok) {
       this.#fault(result.fault);
-      return;
+      return result.fault.code;
     }
     this.#options.onAcknowledged(firstSector, data);
     this.#histories.endWrite(ticket);
     if (zero) this.counts.unmaps += 1;
     else this.counts.writes += 1;
+    return null;
   }
 
   /** Writes from pooled buffers that the volume releases, as a portal does. */

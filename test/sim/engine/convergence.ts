@@ -25,6 +25,7 @@ export class Convergence {
   /** When the last fault ended. Null while no recovery is being timed. */
   #sinceMs: number | null = null;
   #calm = false;
+  #isHeldOff = false;
   #over = false;
 
   constructor(cluster: SimCluster, isDisturbed: () => boolean, violation: (what: string) => void) {
@@ -35,7 +36,14 @@ export class Convergence {
 
   /** True while new faults are held off until the cluster is healthy. */
   get calm(): boolean {
-    return this.#calm;
+    return this.#calm || this.#isHeldOff;
+  }
+
+  /** Holds new faults off while the action runs. */
+  async holdOff(action: () => Promise<void>): Promise<void> {
+    this.#isHeldOff = true;
+    await action();
+    this.#isHeldOff = false;
   }
 
   /**
@@ -56,7 +64,7 @@ export class Convergence {
   #check(): void {
     if (this.#over || this.#sinceMs === null) return;
     const { nowMs } = this.#cluster.world.clock;
-    if (this.#hasFault()) this.#sinceMs = nowMs;
+    if (this.hasFault()) this.#sinceMs = nowMs;
     else if (this.#cluster.isWhole()) {
       this.counts.converged += 1;
       const tookMs = nowMs - this.#sinceMs;
@@ -73,7 +81,7 @@ export class Convergence {
     this.#cluster.world.after(checkEveryMs, () => this.#check());
   }
 
-  #hasFault(): boolean {
+  hasFault(): boolean {
     const { bricks, starting, world } = this.#cluster;
     return (
       world.network.isParted() ||

@@ -22,7 +22,7 @@ export class FaultAtlas {
   /** Picks a brick that may be damaged now. */
   mayDamage(prng: Prng): BrickNumber | null {
     const { bricks } = this.#cluster;
-    if (bricks.length < 3 || !this.#isInOrder()) return null;
+    if (bricks.length < 3 || !this.isInOrder()) return null;
     this.#forgetGone();
     this.#damaged ??= prng.pick(bricks);
     return this.#damaged;
@@ -30,7 +30,7 @@ export class FaultAtlas {
 
   /** Picks a brick that may be lost permanently now. */
   mayLose(prng: Prng): BrickNumber | null {
-    if (this.#inDoubt !== null || !this.#isInOrder()) return null;
+    if (this.#inDoubt !== null || !this.isInOrder()) return null;
     this.#forgetGone();
     if (this.#damaged === null) return prng.pick(this.#cluster.bricks);
     const brick = this.#damaged;
@@ -56,7 +56,7 @@ export class FaultAtlas {
     if (this.#damaged !== null && this.#cluster.gone.has(this.#damaged)) this.#damaged = null;
   }
 
-  #isInOrder(): boolean {
+  isInOrder(): boolean {
     const cluster = this.#cluster;
     return cluster.isWhole() && !this.#reliesOnGoneBrick() && shortOfCopies(cluster) === null;
   }

@@ -70,6 +70,7 @@ export const dialGroups = [
   "codes",
   "projects",
   "handover",
+  "blackout",
 ] as const;
 export type DialGroup = (typeof dialGroups)[number];
 

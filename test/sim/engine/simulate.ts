@@ -2,6 +2,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB, sectorsPerGrain } from "../../../brick/sizes.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { Blackouts } from "./blackout.ts";
 import { Client, type ClientCounts } from "./client.ts";
 import { type CodeChangeCounts, CodeChanges, coldAfterMsOf, fullAfterMs } from "./code-changes.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
@@ -86,6 +87,7 @@ export interface SimulationReport {
     DiskCounts &
     TurnoverCounts &
     OlderCopies["counts"] &
+    Blackouts["counts"] &
     OccupancyCounts;
   readonly partitions: Readonly<Record<PartitionKind, number>>;
   readonly partitionShapes: ReadonlySet<string>;
@@ -166,6 +168,7 @@ class Run {
   readonly #turnover: Turnover;
   readonly #disks: DiskTrouble;
   readonly #olderCopies: OlderCopies;
+  readonly #blackouts: Blackouts;
   readonly #occupancy: Occupancy;
   readonly #morePrng: Prng;
   readonly #sceneFaults: ClientCounts["faults"] = {};
@@ -247,6 +250,7 @@ class Run {
     this.#tenant = hasTenant(options) ? new Tenant(scene) : null;
     const atlas = new FaultAtlas(this.#cluster);
     this.#turnover = new Turnover(scene, this.#dials, atlas, volumeName);
+    this.#blackouts = new Blackouts(scene, { atlas, convergence: this.#convergence, isHarmed });
     this.#olderCopies = new OlderCopies(scene, this.#dials, atlas);
     this.#disks = new DiskTrouble(scene, this.#dials, atlas, (prng, brick) =>
       this.#turnover.giveUp(prng, brick),
@@ -368,6 +372,7 @@ class Run {
         ...this.#disks.counts,
         ...this.#turnover.counts,
         ...this.#olderCopies.counts,
+        ...this.#blackouts.counts,
         ...this.#occupancy.counts,
       },
       partitions: this.#misfortune.partitions.counts,
@@ -424,6 +429,7 @@ class Run {
       ...this.#turnover.run(this.#morePrng.fork()),
       ...this.#disks.run(this.#morePrng.fork()),
       this.#olderCopies.run(this.#morePrng.fork()),
+      this.#blackouts.run(this.#options, this.#clients[0]!),
       ...this.#occupancy.run(this.#options.hours * 3_600_000),
       ...(this.#codes?.run(this.#options.hours * 3_600_000) ?? []),
       ...(this.#tenant?.run() ?? []),
