@@ -48,6 +48,8 @@ export interface ControlOptions {
   health(): BrickHealth;
   diskLatency?(): Keepalive["diskLatency"];
   isDisconnected?(brick: BrickNumber): boolean;
+  /** See `LinkWatch.examine`. */
+  examineLink?(brick: BrickNumber, sinceMs: number): boolean;
   /** The uuids of the volumes written since their last recovery point, for the keepalive. */
   changedVolumes?(): readonly string[];
   /** Absent if this brick cannot take snapshots. */

@@ -39,6 +39,7 @@ export const bootstrapDefault: Bootstrap = { shardCount: 4, shardSpan: 4, shards
 const refreshTimeoutMs = 5000;
 /** How long a removed brick stays a peer, so that it can still learn of its removal. */
 const farewellMs = 60_000;
+const lastingRefusals = ["removed", "disk_hung", "network_faulty"];
 
 function addressesOf(peers: ReadonlyMap<BrickNumber, PeerAddress>): Map<BrickNumber, string> {
   return new Map([...peers].map(([number, { address }]) => [number, address]));
@@ -354,6 +355,7 @@ export class Control {
       decide: (command) => this.#submitter.decide(command),
       recoveries: this.#recoveries,
       isDisconnected: (brick) => this.#options.isDisconnected?.(brick) === true,
+      examineLink: this.#options.examineLink ?? (() => true),
       takeSnapshot: this.#options.takeSnapshot ?? (() => Promise.resolve(snapshotNotTaken)),
       foundingCommand: () => this.#foundingCommand(),
     });
@@ -487,6 +489,12 @@ export class Control {
     const marksChecked = this.#options.marksChecked?.();
     const garbage = this.#options.garbage?.();
     const changed = this.#options.changedVolumes?.() ?? [];
+    const health = this.#options.health();
+    // The leader's refusal may never get through bad links.
+    const unleasedMs = this.unleasedMs(this.#options.platform.clock.nowMs());
+    if ((health.badLinks?.length ?? 0) > 1 && unleasedMs > this.timing.leaseMs) {
+      this.#setOutOfService(true);
+    }
     return {
       clusterId: superblock.clusterId,
       ...this.#brickFacts(),
@@ -501,16 +509,19 @@ export class Control {
       ...(garbage !== undefined && { garbage }),
       ...(marksChecked !== undefined && { marksChecked }),
       ...(changed.length > 0 && { changed: [...changed] }),
-      health: this.#options.health(),
+      health,
       diskLatency: this.#options.diskLatency?.(),
     };
   }
 
+  #setOutOfService(isOut: boolean): void {
+    if (isOut === this.isOutOfService) return;
+    this.isOutOfService = isOut;
+    this.#options.onOutOfServiceChange?.();
+  }
+
   #handleAnswer(answer: Exclude<KeepaliveAnswer, { type: "elsewhere" }>): void {
-    const wasOut = this.isOutOfService;
-    this.isOutOfService =
-      answer.type === "refused" && ["removed", "disk_hung"].includes(answer.code);
-    if (this.isOutOfService !== wasOut) this.#options.onOutOfServiceChange?.();
+    this.#setOutOfService(answer.type === "refused" && lastingRefusals.includes(answer.code));
     if (answer.type === "refused") {
       this.#handleRefusal(answer.code, answer.message);
       return;

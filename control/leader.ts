@@ -75,6 +75,8 @@ interface LeaderDeps {
   recoveries: Recoveries;
   /** See `Network.isDisconnected`. */
   isDisconnected(brick: BrickNumber): boolean;
+  /** See `LinkWatch.examine`. */
+  examineLink(brick: BrickNumber, sinceMs: number): boolean;
   takeSnapshot: TakeSnapshot;
   /** The command that creates the first state of a new cluster. */
   foundingCommand(): Command;
@@ -122,12 +124,14 @@ export class Leadership {
   #shortSinceMs: number | null = null;
   /** When this leader last tried to hand over. */
   #transferredMs = Number.NEGATIVE_INFINITY;
+  /** Each try goes to the next voter, since the last one may be out of reach. */
+  #transferCount = 0;
   #ended = false;
 
   constructor(deps: LeaderDeps) {
     this.#deps = deps;
     this.#tracker = createTracker(deps.timing, deps.platform.clock.nowMs(), deps.self);
-    this.#impairments = new Impairments(this.#tracker, (brick) => deps.isDisconnected(brick));
+    this.#impairments = new Impairments(this.#tracker, deps);
     this.#snapshots = new SnapshotKeeper({
       platform: deps.platform,
       state: () => deps.state(),
@@ -291,13 +295,14 @@ export class Leadership {
       this.timeMs(),
       platform.clock.nowMs(),
     );
+    void this.#judgeBricks(state);
     for (const command of commands) {
-      if (command.type === "brickDown") void this.#markDown(command);
-      else this.#propose(command);
+      if (command.type !== "brickDown") this.#propose(command);
+      else if (this.#impairments.mayMarkDown(command.number)) void this.#markDown(command);
+      else downSettled(this.#tracker, command.number);
     }
     if (this.#isReviewDue(state)) this.#review(state);
     void this.#changeVoters();
-    void this.#judgeBricks(state);
     this.#handOver(state);
   }
 
@@ -314,17 +319,25 @@ export class Leadership {
     const { self, raft } = this.#deps;
     const [own, nowMs] = [state.bricks[self.brick], this.#nowMs()];
     if (own?.boot !== self.boot) return;
-    const isLeaving = own.isStopping ? survivesStops(state) : own.impairment !== undefined;
+    const isLeaving = own.isStopping ? survivesStops(state) : this.#impairments.isLeaderUnfit;
     const isDue = isLeaving
       ? nowMs - this.#transferredMs >= transferEveryMs
       : own.witness &&
         nowMs - Math.max(this.#tracker.sinceMs, this.#transferredMs) >= witnessLeadsMs;
     if (!isDue) return;
     const heard = heardBricks(this.#tracker, state, nowMs);
-    const voters = raft().members().voters;
-    const to = voters.find((voter) => heard.has(voter) && takesWork(state.bricks[voter]!));
+    const others = raft()
+      .members()
+      .voters.filter((voter) => voter !== self.brick && heard.has(voter))
+      .map((voter) => state.bricks[voter]!);
+    // A leader with bad links may reach only the witness, which passes the lead on later.
+    const isUnfit = isLeaving && !own.isStopping;
+    const standIns = others.filter((it) => isUnfit && it.witness && !it.impairment);
+    const targets = [...others.filter(takesWork), ...standIns];
+    const to = targets[this.#transferCount % targets.length]?.number;
     if (to === undefined) return;
     this.#transferredMs = nowMs;
+    this.#transferCount += 1;
     raft().transferLeadership(to);
   }
 

@@ -1,3 +1,5 @@
+import type { BadLink } from "../rpc/link-watch.ts";
+import { linkFaults } from "../rpc/paths.ts";
 import type { BrickNumber } from "../sizes.ts";
 
 /** What bricks report about themselves, as the cluster state keeps it. */
@@ -34,6 +36,16 @@ export interface SpacePressure {
 
 export const deferredBranchesMax = 256;
 
+/** What a brick listens for. */
+export const ports = ["peer", "portal", "api"] as const;
+export type Port = (typeof ports)[number];
+export const closedPortsMax = 48;
+
+export interface ClosedPort {
+  readonly peer: BrickNumber;
+  readonly port: Port;
+}
+
 export interface BrickHealth {
   /** The number of damaged chunks found since the brick started. */
   readonly corruptChunks: number;
@@ -50,6 +62,10 @@ export interface BrickHealth {
   readonly keysLacking: number;
   /** Bricks that are up but not directly reachable from this one (rpc/relay.ts). Sorted. */
   readonly brokenLinks: readonly BrickNumber[];
+  /** Its links that lose large or many packets (rpc/link-watch.ts). Absent if there are none. */
+  readonly badLinks?: readonly BadLink[] | undefined;
+  /** Ports of other bricks to which it cannot connect (closed-ports.ts). Absent likewise. */
+  readonly closedPorts?: readonly ClosedPort[] | undefined;
   /** The brick gets too little CPU time (metrics/loop-delay.ts). */
   readonly isStarved: boolean;
 }
@@ -59,7 +75,7 @@ export const deviceClasses = ["ssd", "hdd"] as const;
 export type DeviceClass = (typeof deviceClasses)[number];
 
 /** Why writes should avoid a brick that is up, worst first (control/membership/impairments.ts). */
-export const impairments = ["disconnected", "hung", "slow"] as const;
+export const impairments = [...linkFaults, "disconnected", "hung", "slow"] as const;
 export type Impairment = (typeof impairments)[number];
 
 /** The part of a brick's record that each start begins anew. */

@@ -21,6 +21,8 @@ export const traceMeanings = {
     "A message was not sent: too many were in flight, the feature level is too low, or it was too long.",
   "link.changed":
     "These are now the bricks that this one does not reach directly; it relays around them if it can.",
+  "link.judged":
+    "Probes have shown that the link to this brick loses large packets, loses many, or is sound again.",
   "raft.election": "This brick stands for election as the Raft leader.",
   "raft.leader": "The Raft leader has changed; 0 means that this brick knows none.",
   "raft.restored": "This brick was so far behind that it got a snapshot of the cluster state.",

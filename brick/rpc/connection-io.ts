@@ -143,6 +143,11 @@ export class Connection {
     return this.#socket.remoteAddress;
   }
 
+  /** For the kernel's statistics only. */
+  get socket(): net.Socket {
+    return this.#socket;
+  }
+
   /** Bytes written to the socket that the kernel has not taken yet. */
   get waitingBytes(): number {
     return this.#socket.writableLength;

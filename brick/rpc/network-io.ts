@@ -80,6 +80,10 @@ export interface RealNetwork extends Network, Inquiries {
   /** Where this brick listens, with the actual port. */
   readonly address: string;
   readonly stats: Readonly<NetworkStats>;
+  /** What this brick proves in a handshake now. */
+  identity(): HandshakeIdentity;
+  /** The connections on which messages are sent. */
+  connections(): Connection[];
   /** Accepts only these secrets from now on, and closes the connections that proved another. */
   useSecrets(secrets: Secrets): void;
   close(): Promise<void>;
@@ -242,6 +246,14 @@ class TcpNetwork implements RealNetwork {
 
   isDisconnected(peer: BrickNumber): boolean {
     return this.#peers.get(peer)?.current === null;
+  }
+
+  identity(): HandshakeIdentity {
+    return this.#options;
+  }
+
+  connections(): Connection[] {
+    return [...this.#peers.values()].flatMap(({ current }) => current ?? []);
   }
 
   useSecrets(secrets: Secrets): void {

@@ -2,6 +2,7 @@ import { NumberMap } from "../memory/number-map.ts";
 import type { Clock, Message, Network, TimerHandle } from "../platform/platform.ts";
 import type { Trace } from "../platform/traces.ts";
 import type { BrickNumber } from "../sizes.ts";
+import type { LinkWatch } from "./link-watch.ts";
 import {
   decodeHeartbeat,
   encodeHeartbeat,
@@ -18,9 +19,9 @@ import {
  *
  * So messages are relayed around a broken link, through a third brick. A brick watches a link by
  * sending a heartbeat every second, which says whether it hears that peer and lists its own broken
- * links. A link is broken if either direction is. Its messages then go through a brick with working
- * links to both ends, until heartbeats cross it again. The layers above tolerate lost and reordered
- * messages.
+ * links. A link is broken if either direction is, or if it loses packets (link-watch.ts). Its
+ * messages then go through a brick with working links to both ends, until it works again. The
+ * layers above tolerate lost and reordered messages.
  *
  * A small cluster watches all links. In a large one that would be quadratic, so a brick watches the
  * links that are in use or in doubt, and probes the others in turn.
@@ -56,6 +57,8 @@ interface Link {
   /** From the peer's last heartbeat: whether it receives our messages, and its broken links. */
   hearsUs: boolean;
   unreached: readonly BrickNumber[];
+  /** The link loses large or many packets, so whatever arrives on it proves nothing. */
+  isBad: boolean;
   /** Heartbeats for which the link has been broken while both ends were up. */
   brokenBeats: number;
 }
@@ -64,6 +67,7 @@ interface RelayDeps {
   readonly clock: Clock;
   readonly trace: Trace;
   readonly network: Network;
+  readonly links: Pick<LinkWatch, "badLinks">;
   readonly self: BrickNumber;
   /** Whether the cluster considers both this brick and `peer` up. */
   areBothUp(peer: BrickNumber): boolean;
@@ -122,6 +126,7 @@ export class Relay implements Network {
           usedUntilBeat: 0,
           hearsUs: true,
           unreached: [],
+          isBad: false,
           brokenBeats: 0,
         },
     );
@@ -189,7 +194,9 @@ export class Relay implements Network {
     this.#timer = clock.after(heartbeatEveryMs, () => this.#beat());
     this.#beats += 1;
     const isSearching = this.#unreached.length > 0;
+    const bad = this.#deps.links.badLinks();
     for (const [at, link] of this.#links.entries()) {
+      link.isBad = bad.some(({ peer }) => peer === link.peer);
       const isWatched = this.#isUsed(link) || this.#isProbed(link, at, isSearching);
       link.silentBeats += 1;
       link.watchedBeats = isWatched ? link.watchedBeats + 1 : 0;
@@ -222,8 +229,8 @@ export class Relay implements Network {
 }
 
 /** Silence counts only while the link is watched. */
-function isHeard({ silentBeats, watchedBeats }: Link): boolean {
-  return Math.min(silentBeats, watchedBeats) < silentBeatsMax;
+function isHeard({ silentBeats, watchedBeats, isBad }: Link): boolean {
+  return !isBad && Math.min(silentBeats, watchedBeats) < silentBeatsMax;
 }
 
 function works(link: Link): boolean {

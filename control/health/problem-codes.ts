@@ -20,6 +20,8 @@ export const problemTable = {
   brick_behind: ["warning", "A brick's copy of the cluster state lags, so it has no lease."],
   commands_stalled: ["warning", "Commands to a volume have waited for more than 5 s."],
   link_broken: ["warning", "Two running bricks cannot reach each other; a third one relays."],
+  network_faulty: ["warning", "A brick's links lose large packets (MTU), or many packets."],
+  address_unreachable: ["warning", "No brick can connect to an address of a running brick."],
   brick_full: ["warning", "A brick takes no new data, or its file system is full."],
   capacity_reduced: ["info", "A brick's file system has no space for all of its capacity."],
   disk_hung: ["warning", "A brick's disk has not completed a write for seconds."],

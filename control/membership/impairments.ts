@@ -4,19 +4,21 @@ import {
   type ClusterState,
   isReachable,
 } from "../../brick/cluster/cluster-state.ts";
-import { hasSickDisk } from "../../brick/cluster/placement/bypass.ts";
+import { hasBadLinks, hasSickDisk } from "../../brick/cluster/placement/bypass.ts";
 import type { DiskLatency } from "../../brick/metrics/disk-probe.ts";
 import { backoffMs } from "../../brick/platform/pause.ts";
+import type { LinkFault } from "../../brick/rpc/paths.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { CommandOf } from "../state/commands.ts";
 import type { Keepalive } from "./keepalive.ts";
+import { blameForLinks } from "./link-blame.ts";
 import { type BrickTracker, heldFor } from "./membership.ts";
 import { isNeeded } from "./needed-bricks.ts";
 
 /**
  * A lease shows only that a process runs, and takes two seconds to expire. Writes need not wait
- * that long for a brick whose connection has ended, nor for ever for one whose disk is sick. The
- * Raft leader finds these bricks here, and placement/bypass.ts decides which are left out.
+ * that long for a brick whose connection has ended, nor for ever for one whose disk or network is
+ * sick. The Raft leader finds them here, and placement/bypass.ts chooses those to leave out.
  *
  * A brick that cannot do its job at all is *kept down*: the leader refuses its keepalives, so that
  * it is like a dead one, unless the cluster would stop without it. It returns once it has been well
@@ -39,23 +41,43 @@ const slowMsMin = { ssd: 100, hdd: 300 };
 /** A brick must be well for this long. That doubles with each relapse, so it cannot flap. */
 const wellMsFirst = 15_000;
 const wellMsMax = 3_600_000;
+/** Longer than a stalled connection lasts. */
+const reportKeptMs = 8000;
+/** The link to a brick is examined once its keepalives have been missing for this long. */
+const silentMs = 1000;
+/** If no probe passes for so long then, the leader hands over, and at last marks the brick down. */
+const handOverAfterMs = 2500;
+const doubtMsMax = 6000;
+/** A leader so new does not hand over for that. All links may be bad, and somebody must decide. */
+const newLeaderMs = 10_000;
 
 /** The impairments for which a brick is kept down, and the refusal that it gets. */
 const refusals: Partial<Record<Impairment, { code: string; why: string }>> = {
   hung: { code: "disk_hung", why: "its disk hangs" },
+  mtu: { code: "network_faulty", why: "its network loses large packets: check the MTU" },
+  lossy: { code: "network_faulty", why: "its network loses many packets" },
 };
+
+interface LinkHints {
+  isDisconnected(brick: BrickNumber): boolean;
+  examineLink(brick: BrickNumber, sinceMs: number): boolean;
+}
 
 interface Verdict {
   readonly brick: BrickRecord;
   readonly impairment: Impairment | null;
+  /** The brick cannot do its job now. */
+  readonly isUseless: boolean;
 }
 
 /** One leader's verdicts on the bricks. Times are of its own clock. */
 export class Impairments {
+  /** The leader is impaired itself, or its own links may be why it does not hear a brick. */
+  isLeaderUnfit = false;
   readonly #tracker: BrickTracker;
-  readonly #isDisconnected: (brick: BrickNumber) => boolean;
+  readonly #hints: LinkHints;
   /** The newest keepalives. The tracker lacks those that were refused. */
-  readonly #reports = new Map<BrickNumber, Keepalive>();
+  readonly #reports = new Map<BrickNumber, Keepalive & { readonly heardMs: number }>();
   readonly #disconnectedSinceMs = new Map<BrickNumber, number>();
   readonly #wellSinceMs = new Map<BrickNumber, number>();
   /** How often each brick has recovered lately, and when it last did. */
@@ -63,17 +85,19 @@ export class Impairments {
   /** When each disk was last seen to work after a hang. */
   readonly #hangEndedMs = new Map<BrickNumber, number>();
   #keptDown = new Map<BrickNumber, Impairment>();
+  /** How long each brick has been silent, of those for which the leader's links may be at fault. */
+  readonly #doubtedMs = new Map<BrickNumber, number>();
 
-  constructor(tracker: BrickTracker, isDisconnected: (brick: BrickNumber) => boolean) {
+  constructor(tracker: BrickTracker, hints: LinkHints) {
     this.#tracker = tracker;
-    this.#isDisconnected = isDisconnected;
+    this.#hints = hints;
   }
 
   /** Takes the keepalive's evidence. Returns why it gets no lease; null if it may get one. */
   hear(state: ClusterState, from: BrickNumber, keepalive: Keepalive, nowMs: number) {
     const before = this.#reports.get(from);
     if (before !== undefined && before.boot > keepalive.boot) return null;
-    this.#reports.set(from, keepalive);
+    this.#reports.set(from, { ...keepalive, heardMs: nowMs });
     if (isHanging(before?.diskLatency) && !isHanging(keepalive.diskLatency)) {
       this.#hangEndedMs.set(from, nowMs);
     }
@@ -88,36 +112,95 @@ export class Impairments {
   judge(state: ClusterState, nowMs: number): CommandOf<"setImpairment">[] {
     const bricks = Object.values(state.bricks).filter(({ status }) => status !== "removed");
     const up = bricks.filter(isReachable);
-    const verdicts = bricks.map((brick): Verdict => {
-      const isLost = isReachable(brick) && this.#hasLostConnection(brick.number, nowMs);
-      return { brick, impairment: isLost ? "disconnected" : this.#judgeDisk(brick, up, nowMs) };
-    });
-    this.#chooseKeptDown(state, verdicts, nowMs);
+    const blamed = this.#blame(state, nowMs);
+    const verdicts = bricks.map((brick) =>
+      this.#judgeOne(brick, blamed.get(brick.number), up, nowMs),
+    );
+    this.#chooseKeptDown(state, verdicts);
+    this.#examineSilent(up, nowMs);
+    const { self, sinceMs } = this.#tracker;
+    const isCutOff = Math.max(0, ...this.#doubtedMs.values()) >= handOverAfterMs;
+    this.isLeaderUnfit =
+      verdicts.some(({ brick, impairment }) => brick.number === self.brick && impairment) ||
+      (isCutOff && nowMs - sinceMs >= newLeaderMs);
     return verdicts.flatMap(({ brick, impairment }) => {
       const { number, boot, impairment: before = null } = brick;
-      const isNews = isReachable(brick) && impairment !== before;
+      const isNews = impairment !== before && (isReachable(brick) || blamed.has(number));
       return isNews ? { type: "setImpairment", number, boot, impairment } : [];
     });
   }
 
-  #chooseKeptDown(state: ClusterState, verdicts: readonly Verdict[], nowMs: number): void {
+  /** A leader with bad links would mark the sound bricks down, and keep the last replicas. */
+  mayMarkDown(number: BrickNumber): boolean {
+    return (this.#doubtedMs.get(number) ?? Infinity) >= doubtMsMax;
+  }
+
+  #examineSilent(up: readonly BrickRecord[], nowMs: number): void {
+    const { self, heard, missesCountFromMs } = this.#tracker;
+    this.#doubtedMs.clear();
+    for (const { number } of up) {
+      const sinceMs = Math.max(heard.get(number)?.heardMs ?? 0, missesCountFromMs);
+      if (nowMs - sinceMs < silentMs || number === self.brick || this.#keptDown.has(number))
+        continue;
+      if (!this.#hints.examineLink(number, sinceMs)) this.#doubtedMs.set(number, nowMs - sinceMs);
+    }
+  }
+
+  #blame(state: ClusterState, nowMs: number): Map<BrickNumber, LinkFault> {
+    const reports = [...this.#reports].flatMap(([number, { health, heardMs }]) =>
+      health.badLinks && nowMs - heardMs < reportKeptMs ? [[number, health.badLinks] as const] : [],
+    );
+    return blameForLinks(state, new Map(reports));
+  }
+
+  #judgeOne(
+    brick: BrickRecord,
+    fault: LinkFault | undefined,
+    up: readonly BrickRecord[],
+    nowMs: number,
+  ): Verdict {
+    const { number, impairment: before = null } = brick;
+    const verdict = (impairment: Impairment | null, isUseless = false) => ({
+      brick,
+      impairment,
+      isUseless,
+    });
+    if (fault !== undefined) {
+      this.#wellSinceMs.delete(number);
+      return verdict(fault, true);
+    }
+    const report = this.#reports.get(number);
+    // A restart ends the wait.
+    if (!isReachable(brick) && (report?.boot ?? 0) > brick.boot) return verdict(null);
+    if (hasBadLinks(brick)) {
+      const isWell = report !== undefined && nowMs - report.heardMs < reportKeptMs;
+      const wellForMs = heldFor(this.#wellSinceMs, number, isWell, nowMs);
+      return verdict(this.#hasRecovered(number, wellForMs, nowMs) ? null : before);
+    }
+    if (isReachable(brick) && this.#hasLostConnection(number, nowMs))
+      return verdict("disconnected");
+    return verdict(this.#judgeDisk(brick, up, nowMs), this.#hangsTooLong(brick, nowMs));
+  }
+
+  #chooseKeptDown(state: ClusterState, verdicts: readonly Verdict[]): void {
     const isGrave = ({ impairment }: Verdict) => impairment !== null && impairment in refusals;
     const isOut = ({ brick }: Verdict) => !isReachable(brick) || this.#keptDown.has(brick.number);
-    // The data of a brick that seems well may be needed then, so it does not wait out its time.
-    const isAnotherDown = verdicts.some((it) => it.brick.status === "down" && !isGrave(it));
+    // A brick that seems well does not wait out its time while another one fails.
+    const failsAnother = verdicts.some((it) =>
+      isGrave(it) ? it.isUseless : it.brick.status === "down",
+    );
     const grave = verdicts.filter(isGrave);
     const keptDown = new Map<BrickNumber, Impairment>();
     for (const verdict of [...grave.filter(isOut), ...grave.filter((it) => !isOut(it))]) {
-      const { brick, impairment } = verdict;
-      const isDue = this.#isUseless(brick, nowMs) || (isOut(verdict) && !isAnotherDown);
+      const { brick, impairment, isUseless } = verdict;
+      const isDue = isUseless || (isOut(verdict) && !failsAnother);
       if (!isDue || isNeeded(state, brick.number, new Set(keptDown.keys()))) continue;
       keptDown.set(brick.number, impairment!);
     }
     this.#keptDown = keptDown;
   }
 
-  /** Whether a brick with a grave verdict has to go down now. */
-  #isUseless(brick: BrickRecord, nowMs: number): boolean {
+  #hangsTooLong(brick: BrickRecord, nowMs: number): boolean {
     const latency = this.#latencyOf(brick);
     if (latency === undefined) return false;
     const isRelapse = nowMs - (this.#hangEndedMs.get(brick.number) ?? -Infinity) < relapseMs;
@@ -126,15 +209,18 @@ export class Impairments {
 
   /** A keepalive that comes after the connection has ended was relayed, so the brick runs. */
   #hasLostConnection(number: BrickNumber, nowMs: number): boolean {
-    const forMs = heldFor(this.#disconnectedSinceMs, number, this.#isDisconnected(number), nowMs);
+    const forMs = heldFor(
+      this.#disconnectedSinceMs,
+      number,
+      this.#hints.isDisconnected(number),
+      nowMs,
+    );
     const heardMs = this.#tracker.heard.get(number)?.heardMs;
     return forMs >= reconnectMs && heardMs !== undefined && heardMs <= nowMs - forMs;
   }
 
   #judgeDisk(brick: BrickRecord, up: readonly BrickRecord[], nowMs: number): Impairment | null {
     const { number, impairment = null, deviceClass, witness } = brick;
-    // A restart ends the verdict.
-    if ((this.#reports.get(number)?.boot ?? 0) > brick.boot && !isReachable(brick)) return null;
     const own = this.#latencyOf(brick);
     if (own === undefined) return impairment;
     const wasSick = hasSickDisk(brick);

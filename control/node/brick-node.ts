@@ -21,6 +21,7 @@ import type { Trace } from "../../brick/platform/traces.ts";
 import { Workers } from "../../brick/platform/workers.ts";
 import { Calls } from "../../brick/rpc/calls.ts";
 import { type FeatureLevels, ownLevels } from "../../brick/rpc/feature-level.ts";
+import type { Paths } from "../../brick/rpc/paths.ts";
 import { Relay } from "../../brick/rpc/relay.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { serveChunks } from "../../brick/store/chunk-service.ts";
@@ -62,6 +63,8 @@ import { CertificateKeeper } from "./certificate-keeper.ts";
 import type { DiskReport } from "./disk-report.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
 import { type Installation, serveRestart } from "./installed-build.ts";
+import { networkHealth, watchLinks } from "./network-watch.ts";
+import { PortWatch } from "./port-watch.ts";
 import { ProjectMeter } from "./project-meter.ts";
 import { SecretRotation } from "./secret-rotation.ts";
 import { StartedJobs } from "./started-jobs.ts";
@@ -129,7 +132,7 @@ export interface NodeOptions {
   /** Overrides where restores read their backups; the default is through `backupWorker`. */
   readonly backups?: BackupSource;
   readonly keys: KeyOptions;
-  readonly inquiries: Inquiries;
+  readonly inquiries: Inquiries & Paths;
   readonly siteNetwork: SiteNetwork;
   /** Restarts the process at once. Called when its data turns out to be an older disk copy. */
   restart(): void;
@@ -196,7 +199,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   const services = (): Service[] => Object.values(started?.services ?? {});
 
   const { keyring, cut, ...storage } = await openStorage(machine, options, () => control);
-  const { platform, calls, guard, relay, map, store } = storage;
+  const { platform, calls, guard, links, relay, map, store } = storage;
   const refill = new Refill(store.superblock);
   const loopDelay = new LoopDelay(platform.clock, platform.trace);
   control = await Control.open({
@@ -219,10 +222,12 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
       ...started?.services.repair.balanceReport(),
       keysLacking: started?.services.keys.lackingLong ?? 0,
       brokenLinks: relay.brokenLinks().slice(0, brokenLinksMax),
+      ...networkHealth(links, started?.ports),
       isStarved: loopDelay.isStarved,
     }),
     diskLatency: () => started?.services.diskProbe.latency(),
     isDisconnected: (brick) => machine.network.isDisconnected?.(brick) === true,
+    examineLink: (brick, sinceMs) => links.examine(brick, sinceMs),
     changedVolumes: () => map.changedVolumes(),
     onState: (state) => {
       calls.level = state.level;
@@ -245,7 +250,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   const { gc, heal, pins, lossCheck } = started;
   const closeOrder: [string, Service][] = [
     ...Object.entries(started.services).reverse(),
-    ...Object.entries({ control, guard, relay, loopDelay, heal, gc, map, store }),
+    ...Object.entries({ control, guard, links, relay, loopDelay, heal, gc, map, store }),
   ];
   const node: BrickNode = {
     ...storage,
@@ -278,7 +283,6 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
   const { self, build = releaseVersion, levels = ownLevels, memory = unbounded } = options;
   const { clock } = machine;
   const address = options.addresses.peer;
-  const guard = new LineageGuard({ ...options, platform: machine, address, control });
   const areBothUp = (peer: BrickNumber) =>
     control()?.leaseValid(clock.nowMs()) === true && isReachable(brickOf(control()!.state(), peer));
   const traces = new TraceRing();
@@ -286,7 +290,9 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
     traces.add(clock.wallMs(), name, fields);
     machine.trace(name, fields);
   };
-  const relay = new Relay({ clock, trace, network: guard, self, areBothUp });
+  const { links, inquiries } = watchLinks(options, clock, trace, control);
+  const guard = new LineageGuard({ ...options, platform: machine, inquiries, address, control });
+  const relay = new Relay({ clock, trace, network: guard, links, self, areBothUp });
   const platform: Platform = { ...machine, network: relay, trace };
   const calls = new Calls(platform, self, levels);
   const map = new MapService(platform, calls, self, memory.parts);
@@ -316,6 +322,7 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
     build,
     levels,
     guard,
+    links,
     relay,
     calls,
     map,
@@ -427,6 +434,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
   auditLog.onState(state());
   const rotation = new SecretRotation({ ...deps, control, secrets, random });
   rotation.onState(state());
+  const ports = new PortWatch({ ...deps, paths: options.inquiries });
   new ProjectMeter({ ...deps, control });
   // Services see each new state in this order, and close in the reverse order. Garbage collection
   // and healing are not among them, because they close after the control plane.
@@ -447,7 +455,7 @@ function startServices(storage: Omit<Storage, "cut">, control: Control, options:
     rotation,
     certificate: new CertificateKeeper({ ...deps, control, secrets, random }),
   };
-  return { gc, heal, pins, lossCheck, services: services satisfies Record<string, Service> };
+  return { gc, heal, pins, lossCheck, ports, services: services satisfies Record<string, Service> };
 }
 
 function pressureOf({ gauge }: Store, { gc }: Started, { fileSystemId: id }: NodeOptions) {

@@ -37,7 +37,7 @@ export const eventKinds = {
     "brick_recovered",
   ],
   disks: ["disk_hung", "disk_slow", "disk_recovered"],
-  network: ["link_broken", "link_restored"],
+  network: ["link_broken", "link_restored", "network_faulty", "network_recovered"],
   space: ["space_threshold", "brick_full", "brick_has_space"],
   damage: [
     "log_damaged",

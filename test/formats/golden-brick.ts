@@ -55,7 +55,13 @@ export async function openGolden(
     addresses: { peer: "127.0.0.1:1", portal: "127.0.0.1:2", api: "127.0.0.1:3" },
     bootstrap: { shardCount: 2, shardSpan: 2 },
     keys: { masterKey, secrets: memorySecrets(), random: (bytes) => randomBytes(bytes) },
-    inquiries: { ask: () => Promise.resolve(null), onQuestion: () => {} },
+    inquiries: {
+      ask: () => Promise.resolve(null),
+      onQuestion: () => {},
+      retransmitting: () => [],
+      probe: async () => null,
+      isOpen: async () => true,
+    },
     restart: () => platform.crash("it has no peers, so it cannot be an older copy"),
     refuse: (why) => platform.crash(why),
     onStoreOpen: (boot) => {

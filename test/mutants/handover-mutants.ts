@@ -106,7 +106,7 @@ export const handoverMutants: readonly Mutant[] = [
     {
       name: "bypass: an impaired leader keeps the lead",
       file: "control/leader.ts",
-      text: "own.impairment !== undefined",
+      text: "this.#impairments.isLeaderUnfit",
       instead: "false",
       scenario: "a brick whose disk hangs is bypassed, then counts as down, and returns",
     },

@@ -39,6 +39,10 @@ export function hasSickDisk({ impairment }: BrickRecord): boolean {
   return impairment === "hung" || impairment === "slow";
 }
 
+export function hasBadLinks({ impairment }: BrickRecord): boolean {
+  return impairment === "mtu" || impairment === "lossy";
+}
+
 /** Whether a write may wait for this brick: it is up, and not bypassed. */
 export function isInWritePath(brick: BrickRecord | undefined): boolean {
   return isReachable(brick) && !brick!.isBypassed;

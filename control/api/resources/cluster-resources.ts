@@ -331,8 +331,8 @@ export const brick = z
     witness: about(z.boolean(), "it only votes: a spare that is never used"),
     rebalancing: about(z.boolean(), "data moves to it, because it is emptier than the others"),
     condition: about(
-      z.enum(["disk_hung", "disk_slow", "stopping", "stopped"]).optional(),
-      "its disk is sick, or it was told to stop",
+      z.enum(["disk_hung", "disk_slow", "network_faulty", "stopping", "stopped"]).optional(),
+      "its disk or its network is sick, or it was told to stop",
     ),
     bypassed: about(z.literal(true).optional(), "it is up, but writes go on without it"),
     deviceClass: about(z.enum(deviceClasses).optional(), "absent if it is unknown"),

@@ -6,6 +6,7 @@ import {
   replicasOf,
   type ShardRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import { hasBadLinks } from "../../../brick/cluster/placement/bypass.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { isAwaited } from "../../state/bricks/brick-commands.ts";
@@ -34,12 +35,12 @@ const waysToStart = "the machine's service or pod, or `endisk brick --data DIR`"
 /** Problems of bricks that are down, lost, draining or joining. */
 export function absenceProblems(facts: HealthInput): Finding[] {
   const bricks = Object.values(facts.state.bricks);
-  const hung = bricks.filter(
-    ({ status, impairment }) => status === "down" && impairment === "hung",
+  const sick = bricks.filter(
+    (brick) => brick.status === "down" && (brick.impairment === "hung" || hasBadLinks(brick)),
   );
-  const groups = downTogether(bricks.filter((brick) => !hung.includes(brick)));
+  const groups = downTogether(bricks.filter((brick) => !sick.includes(brick)));
   return [
-    ...[...groups, ...hung.map((brick) => [brick])].map((down) => downProblem(facts, down)),
+    ...[...groups, ...sick.map((brick) => [brick])].map((down) => downProblem(facts, down)),
     ...bricks.flatMap(
       (brick) => leavingProblem(facts, brick) ?? arrivalProblem(facts, brick) ?? [],
     ),

@@ -1,4 +1,5 @@
 import { type BrickRecord, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { hasBadLinks } from "../../../brick/cluster/placement/bypass.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import type { Brick } from "../../api/resources/cluster-resources.ts";
 import { sickDiskText } from "../../state/bricks/event-rules-bricks.ts";
@@ -40,11 +41,12 @@ export function diskProblems({ stats }: HealthInput): Finding[] {
   );
 }
 
-/** A brick that is down keeps its last impairment, but only a hang explains why it is down. */
+/** A brick that is down keeps its last impairment, but a slow disk does not explain why. */
 export function brickConditionOf(brick: BrickRecord): Brick["condition"] {
   const { status, impairment, isStopping } = brick;
   if (status === "failed" || status === "removed") return undefined;
   if (impairment === "hung") return "disk_hung";
+  if (hasBadLinks(brick)) return "network_faulty";
   if (isStopping) return isReachable(brick) ? "stopping" : "stopped";
   return impairment === "slow" && isReachable(brick) ? "disk_slow" : undefined;
 }

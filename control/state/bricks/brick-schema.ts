@@ -1,10 +1,18 @@
 import { z } from "zod";
-import { deferredBranchesMax, deviceClasses } from "../../../brick/cluster/brick-reports.ts";
+import {
+  closedPortsMax,
+  deferredBranchesMax,
+  deviceClasses,
+  ports,
+} from "../../../brick/cluster/brick-reports.ts";
 import { brokenLinksMax } from "../../../brick/cluster/broken-links.ts";
+import { linkFaults } from "../../../brick/rpc/paths.ts";
 import { brickNumber, counter, id128 } from "../command-row.ts";
 import { address, failureDomain, machineName, reachableAddress } from "../values.ts";
 
 const branchList = z.array(counter).max(deferredBranchesMax).readonly();
+const badLink = z.object({ peer: brickNumber, fault: z.enum(linkFaults) });
+const closedPort = z.object({ peer: brickNumber, port: z.enum(ports) });
 
 /** What a brick reports about itself. */
 export const brickFacts = {
@@ -45,5 +53,7 @@ export const brickHealth = z.object({
   balanced: z.object({ goal: z.string().max(16), shardCount: counter }).optional(),
   keysLacking: counter,
   brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),
+  badLinks: z.array(badLink).max(brokenLinksMax).readonly().optional(),
+  closedPorts: z.array(closedPort).max(closedPortsMax).readonly().optional(),
   isStarved: z.boolean(),
 });

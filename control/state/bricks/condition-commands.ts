@@ -7,6 +7,7 @@ import {
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
 import { bricksToBypass, takesWork } from "../../../brick/cluster/placement/bypass.ts";
+import { linkFaults } from "../../../brick/rpc/paths.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import {
   brickNumber,
@@ -62,7 +63,13 @@ export function survivesStops(state: ClusterState): boolean {
 
 function setImpairment(state: ClusterState, command: CommandOf<"setImpairment">): Applied {
   const { number, boot, impairment } = command;
-  if (!isHeld(state, { brick: number, boot })) return notUp(state, number, boot);
+  const isLinkFault = linkFaults.some((fault) => fault === impairment);
+  if (isLinkFault && state.level < 2) {
+    return refuse(state, "not_now", "a verdict on links needs feature level 2");
+  }
+  // Bad links may take a brick down before they are proven.
+  const isCause = isLinkFault && brickOf(state, number)?.boot === boot;
+  if (!isCause && !isHeld(state, { brick: number, boot })) return notUp(state, number, boot);
   const { impairment: before = null, ...brick } = brickOf(state, number)!;
   if (before === impairment) {
     return refuse(state, "no_change", `brick ${number} is ${impairment ?? "well"} already`);

@@ -4,6 +4,7 @@ import {
   type ClusterState,
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
+import { hasBadLinks } from "../../../brick/cluster/placement/bypass.ts";
 import { isSameMachine } from "../../../brick/cluster/placement/machines.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
@@ -39,7 +40,7 @@ export function brickEvents(
         ...presenceEvents(old, brick, after),
         ...changeEvents(old, brick),
         ...spaceEvents(old, brick),
-        ...diskEvents(old, brick),
+        ...(hasBadLinks(old) || hasBadLinks(brick) ? networkEvents : diskEvents)(old, brick),
       );
   }
   events.push(...linkEvents(before, after));
@@ -156,16 +157,36 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
   return events;
 }
 
-function wentDown({ number, isStopping, impairment }: BrickRecord): EventDraft {
+function wentDown(brick: BrickRecord): EventDraft {
+  const { number, isStopping, impairment } = brick;
   if (isStopping) return onBrick(number, "brick_down", `brick ${number} was stopped`);
-  const why =
-    impairment === "hung" ? "its disk hangs" : "it does not respond, and its lease has expired";
+  const silence = hasBadLinks(brick)
+    ? "its network loses packets"
+    : "it does not respond, and its lease has expired";
+  const why = impairment === "hung" ? "its disk hangs" : silence;
   return onBrick(number, "brick_down", `brick ${number} is down: ${why}`, "warning");
 }
 
 export function sickDiskText({ number, impairment }: BrickRecord): string {
   const symptom = impairment === "hung" ? "hangs" : "is far slower than its peers";
   return `the disk of brick ${number} ${symptom}`;
+}
+
+export const linkFaultTexts = {
+  mtu: "loses large packets, as it does if its MTU is too small",
+  lossy: "loses many packets",
+};
+
+export function badLinksText({ number, impairment }: BrickRecord): string {
+  return `the network of brick ${number} ${linkFaultTexts[impairment === "mtu" ? "mtu" : "lossy"]}`;
+}
+
+function networkEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {
+  const { number } = brick;
+  if (hasBadLinks(old) === hasBadLinks(brick)) return [];
+  if (hasBadLinks(brick))
+    return [onBrick(number, "network_faulty", badLinksText(brick), "warning")];
+  return [onBrick(number, "network_recovered", `the network of brick ${number} works again`)];
 }
 
 function diskEvents(old: BrickRecord, brick: BrickRecord): EventDraft[] {

@@ -1,5 +1,10 @@
 import { blake3 } from "../../../brick/blake3.ts";
-import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { closedPortsOf } from "../../../brick/cluster/closed-ports.ts";
+import type {
+  BrickRecord,
+  ClusterState,
+  VolumeRecord,
+} from "../../../brick/cluster/cluster-state.ts";
 import { takesWork } from "../../../brick/cluster/placement/bypass.ts";
 import { chooseBrick } from "../../../brick/cluster/placement/placement.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
@@ -102,7 +107,9 @@ export function redirectBrick(state: ClusterState, self: number, host: string): 
   const serving = Object.values(state.bricks).filter(
     (brick) => brick.status === "up" && brick.reachable && !brick.witness,
   );
-  return chooseBrick(serving, blake3(Buffer.from(host)), (it) => takesWork(it) && !it.spare);
+  const isFit = (brick: BrickRecord) =>
+    takesWork(brick) && !brick.spare && !closedPortsOf(state, brick.number).includes("portal");
+  return chooseBrick(serving, blake3(Buffer.from(host)), isFit);
 }
 
 /** The portal address of the `redirectBrick`. */

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { spoilLinks } from "../testing/bad-links.ts";
 import { problemsAt } from "../testing/status.ts";
 import { assertBelow, useFor } from "./scene.ts";
 
@@ -12,13 +13,13 @@ const pauseMsMax = 15_000;
 
 const layouts = {
   "three machines and a deleted volume with three copies": async () => {
-    const cluster = await SimCluster.start();
+    const cluster = await SimCluster.start({ shardCount: 1 });
     await cluster.volume("wide", { copies: 3 });
     await cluster.api("POST /v1/volumes/{name}/delete", { name: "wide" });
     return cluster;
   },
   "two machines and a witness": async () => {
-    const cluster = await SimCluster.start({ bricks: 2 });
+    const cluster = await SimCluster.start({ bricks: 2, shardCount: 1 });
     await cluster.join({ witness: true });
     await cluster.until(() => Object.values(cluster.state.bricks).every(({ voter }) => voter));
     return cluster;
@@ -36,6 +37,16 @@ const faults = {
     code: "disk_hung",
     text: /hangs/,
     set: (cluster, brick, forMs) => cluster.sicken(brick, Infinity, forMs),
+  },
+  "a smaller MTU": {
+    code: "network_faulty",
+    text: /MTU/,
+    set: (cluster, brick, forMs) => spoilLinks(cluster, brick, { losesLarge: true }, forMs),
+  },
+  "heavy packet loss": {
+    code: "network_faulty",
+    text: /loses many packets/,
+    set: (cluster, brick, forMs) => spoilLinks(cluster, brick, { packetLoss: 0.25 }, forMs),
   },
 } satisfies Record<string, Fault>;
 
@@ -59,9 +70,9 @@ for (const [name, { code, text, set }] of Object.entries(faults)) {
       for (const isInCharge of [false, true]) {
         const cluster = await inRole(layout, isInCharge);
         const role = isInCharge ? "gateway and leader" : "replica";
-        set(cluster, victim, 40_000);
-        assertBelow(await useFor(cluster, portal, pauseMsMax, true), pauseMsMax, role);
-        assertBelow(await useFor(cluster, portal, 5000), 100, `later, ${role}`);
+        set(cluster, victim, 20_000);
+        assertBelow(await useFor(cluster, portal, 12_000, true), pauseMsMax, role);
+        assertBelow(await useFor(cluster, portal, 3000), 100, `later, ${role}`);
         const { absences } = cluster.state.bricks[victim]!;
         const [problem, ...others] = await problemsAt(cluster, portal);
         assert.deepEqual([problem!.code, problem!.subject, others], [code, `brick ${victim}`, []]);
@@ -79,9 +90,9 @@ for (const [name, { code, text, set }] of Object.entries(faults)) {
     for (let at = 0; at < 5; at += 1) {
       cluster.world.after(at * 12_000, () => set(cluster, victim, 6000));
     }
-    assertBelow(await useFor(cluster, portal, 24_000), pauseMsMax);
-    await cluster.run(10_000);
-    assertBelow(await useFor(cluster, portal, 10_000), 100);
+    assertBelow(await useFor(cluster, portal, 20_000, true), pauseMsMax);
+    await cluster.run(14_000);
+    assertBelow(await useFor(cluster, portal, 8000), 100);
   });
 }
 

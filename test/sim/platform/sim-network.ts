@@ -4,14 +4,16 @@ import { giveBack, lend } from "../../../brick/memory/lent-memory.ts";
 import type { Inquiries, Message, Network } from "../../../brick/platform/platform.ts";
 import type { Prng } from "../../../brick/platform/prng.ts";
 import { frameBodyBytesMax, messageBodyBytes } from "../../../brick/rpc/frame.ts";
+import type { Paths } from "../../../brick/rpc/paths.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { type EventOwner, eventKind, type SimClock, type SimEvent } from "./sim-clock.ts";
+import { type PacketDials, SimTcp, simPaths } from "./sim-paths.ts";
 
 /** Limit on bytes in flight from one brick to another. Excess is dropped, as in production. */
 const linkBytesMax = 64 * MiB;
 
 /** The latency and fault settings of one direction of a link. They may be changed at any time. */
-export interface LinkDials {
+export interface LinkDials extends PacketDials {
   latencyMs: readonly [number, number];
   lossChance: number;
   duplicateChance: number;
@@ -43,6 +45,8 @@ function healthyLink(): LinkDials {
     clogged: false,
     halfOpen: false,
     seemsClosed: false,
+    losesLarge: false,
+    packetLoss: 0,
   };
 }
 
@@ -62,6 +66,7 @@ interface Link {
   /** Batches held back while the link is clogged. */
   held: Packet[][];
   wire: EventOwner;
+  tcp: SimTcp;
   bytesInFlight: number;
   lastArrivalMs: number;
   deliveredCount: number;
@@ -86,7 +91,7 @@ interface Port {
   hasHungUp?: true;
 }
 
-export interface SimPort extends Network, Inquiries {
+export interface SimPort extends Network, Inquiries, Paths {
   setBoot(boot: number): void;
   /** Sets the brick's address. Peers reach it only if they know that or it contacted them. */
   listen(address: string): void;
@@ -100,6 +105,8 @@ export class SimNetwork {
   /** The settings of new links. Existing links keep theirs. */
   readonly defaults: LinkDials = healthyLink();
   readonly stats = { sent: 0, delivered: 0, dropped: 0, duplicated: 0 };
+  /** Addresses at which a firewall lets no new connection in. */
+  readonly closedAddresses = new Set<string>();
   /** CPU time that a brick needs per message, handled one at a time. 0 disables the limit. */
   handlingMs = 0;
   /** For each brick, the time at which its CPU will have handled all messages sent to it. */
@@ -107,6 +114,8 @@ export class SimNetwork {
   readonly #clock: SimClock;
   readonly #prng: Prng;
   readonly #links = new Map<number, Link>();
+  /** The links that lose packets. */
+  readonly #badLinks = new Set<Link>();
   readonly #ports = new Map<BrickNumber, Port>();
   /** For tests: called for every sent message; false drops it. */
   filter: ((from: BrickNumber, to: BrickNumber, message: Message) => boolean) | null = null;
@@ -143,6 +152,8 @@ export class SimNetwork {
   set(from: BrickNumber, to: BrickNumber, dials: Partial<LinkDials>): void {
     const link = this.#link(from, to);
     Object.assign(link.dials, dials);
+    if (link.dials.losesLarge || link.dials.packetLoss > 0) this.#badLinks.add(link);
+    else this.#badLinks.delete(link);
     if (link.dials.clogged || link.held.length === 0) return;
     const held = link.held;
     link.held = [];
@@ -168,8 +179,9 @@ export class SimNetwork {
     }
   }
 
-  /** Whether any link currently drops or holds back all its messages. */
+  /** Whether any link currently drops or holds back all its messages, or loses packets. */
   isParted(): boolean {
+    if (this.#badLinks.size > 0) return true;
     for (const { dials } of this.#links.values()) {
       if (dials.cut || dials.clogged || dials.halfOpen) return true;
     }
@@ -198,6 +210,7 @@ export class SimNetwork {
     this.#ports.set(owner.brick, port);
     for (const link of this.#links.values()) if (link.from === owner.brick) link.corked = [];
     return {
+      ...this.#pathsOf(port),
       send: (to, message) => this.#send(port, to, message),
       onMessage: (receiver) => {
         assert(port.receiver === null, "the receiver is set once");
@@ -228,6 +241,31 @@ export class SimNetwork {
     };
   }
 
+  #pathsOf(port: Port): Paths {
+    const { owner } = port;
+    const [clock, self] = [this.#clock, owner.brick];
+    return simPaths({
+      ...{ clock, owner, prng: this.#prng, closedAddresses: this.closedAddresses },
+      ask: (...question) => this.#ask(port, ...question),
+      retransmitting: () =>
+        [...this.#badLinks]
+          .filter(
+            ({ from, dials, tcp }) =>
+              from === self && (dials.packetLoss > 0 || tcp.isStalled(clock.nowMs)),
+          )
+          .map(({ to }) => to),
+      linkTo: (peer) => {
+        const [other, there, back] = [
+          this.ownerOf(peer),
+          this.link(self, peer),
+          this.link(peer, self),
+        ];
+        const isRunning = other?.alive && other.frozenUntilMs <= clock.nowMs;
+        return isRunning && !there.cut && !back.cut ? [there, back] : null;
+      },
+    });
+  }
+
   /** Sends a one-off request on its own connection. It needs both directions and a running peer. */
   #ask(
     asker: Port,
@@ -244,7 +282,7 @@ export class SimNetwork {
     const [there, back] = [this.#link(owner.brick, to), this.#link(to, owner.brick)];
     const isBlocked = ({ dials }: Link) =>
       dials.cut || dials.clogged || this.#prng.chance(dials.lossChance);
-    if (isBlocked(there) || isBlocked(back)) return promise;
+    if (isBlocked(there) || isBlocked(back) || this.closedAddresses.has(address)) return promise;
     this.#clock.schedule(this.#latencyMs(there.dials), there.wire, eventKind.message, 0, () => {
       const port = this.#ports.get(to);
       const isThere =
@@ -300,6 +338,7 @@ export class SimNetwork {
 
   #knowsWhere(port: Port, to: BrickNumber): boolean {
     const address = this.#ports.get(to)?.address ?? null;
+    if (address !== null && this.closedAddresses.has(address)) return false;
     return port.peers.has(to) && (address === null || port.peers.get(to) === address);
   }
 
@@ -333,7 +372,15 @@ export class SimNetwork {
     const bytes = together.reduce((sum, packet) => sum + packet.bytes, 0);
     const onTheWireMs = link.from === link.to ? 0 : (bytes / dials.bytesPerSecond) * 1000;
     const turnMs = Math.max(latencyMs, link.lastArrivalMs - this.#clock.nowMs);
-    const event = this.#arriveAfter(link, turnMs + onTheWireMs, together);
+    const { nowMs } = this.#clock;
+    const resendMs = link.tcp.delayMs(dials, prng, bytes, nowMs, link.lastArrivalMs - nowMs);
+    if (resendMs === null) {
+      link.bytesInFlight -= bytes;
+      this.stats.dropped += together.length;
+      for (const { message } of together) message.release?.();
+      return;
+    }
+    const event = this.#arriveAfter(link, turnMs + onTheWireMs + resendMs, together);
     link.lastArrivalMs = event.atMs;
   }
 
@@ -412,7 +459,7 @@ export class SimNetwork {
       const dials = from === to ? healthyLink() : { ...this.defaults };
       const wire = new Wire(this, to);
       const counts = { bytesInFlight: 0, lastArrivalMs: 0, deliveredCount: 0 };
-      link = { from, to, dials, corked: [], held: [], wire, ...counts };
+      link = { from, to, dials, corked: [], held: [], wire, tcp: new SimTcp(), ...counts };
       this.#links.set(key, link);
     }
     return link;

@@ -1,17 +1,22 @@
 import type { Inquiries, Message, Network } from "../../../brick/platform/platform.ts";
+import type { RealNetwork } from "../../../brick/rpc/network-io.ts";
+import type { LinkFinding, Paths } from "../../../brick/rpc/paths.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import { RealPaths } from "./paths-io.ts";
 
 /**
  * Stands in for the real network, which can be opened only once the brick has its boot number.
  * Until `attach`, it drops all messages and remembers the handlers.
  */
-export class LateNetwork implements Network, Inquiries {
-  #network: (Network & Inquiries) | null = null;
+export class LateNetwork implements Network, Inquiries, Paths {
+  #network: RealNetwork | null = null;
+  #paths: Paths | null = null;
   #receiver: ((from: BrickNumber, message: Message) => void) | null = null;
   #peers: ReadonlyMap<BrickNumber, string> | null = null;
   #answer: Parameters<Inquiries["onQuestion"]>[0] | null = null;
 
-  attach(network: Network & Inquiries): void {
+  attach(network: RealNetwork): void {
+    this.#paths = new RealPaths(network);
     this.#network = network;
     if (this.#answer !== null) network.onQuestion(this.#answer);
     if (this.#receiver !== null) network.onMessage(this.#receiver);
@@ -38,6 +43,18 @@ export class LateNetwork implements Network, Inquiries {
 
   isDisconnected(peer: BrickNumber): boolean {
     return this.#network?.isDisconnected?.(peer) === true;
+  }
+
+  retransmitting(): BrickNumber[] {
+    return this.#paths?.retransmitting() ?? [];
+  }
+
+  probe(...probe: Parameters<Paths["probe"]>): Promise<LinkFinding> {
+    return this.#paths?.probe(...probe) ?? Promise.resolve(null);
+  }
+
+  isOpen(address: string): Promise<boolean> {
+    return this.#paths?.isOpen(address) ?? Promise.resolve(true);
   }
 
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void {

@@ -15,6 +15,7 @@ export interface BrickState {
 const conditionWords = {
   disk_hung: "Hung disk",
   disk_slow: "Slow disk",
+  network_faulty: "Faulty network",
   stopping: "Stopping",
   stopped: "Stopped",
 };
