@@ -70,8 +70,10 @@ export class LostFiles {
   readonly #deps: LostFilesDeps;
   /** The segments that await step 2. */
   readonly #found: Set<Segment>;
-  /** The segments that await steps 3 and 4. */
+  /** The segments that await step 3. */
   readonly #marked = new Set<Segment>();
+  /** The segments that await step 4, which needs space. */
+  readonly #saved = new Set<Segment>();
   #stepCount = 0;
 
   constructor(deps: LostFilesDeps) {
@@ -84,26 +86,27 @@ export class LostFiles {
   async step(): Promise<void> {
     await this.#look();
     if (this.#found.size > 0) await this.#markChunks();
-    if (this.#marked.size === 0 || !(await this.#checkpoint())) return;
-    for (const segment of this.#marked) {
-      if (segment.state === "slots") await this.#restoreSlots(segment);
-      this.#marked.delete(segment);
+    if (this.#marked.size > 0 && (await this.#checkpoint())) {
+      for (const segment of this.#marked) this.#saved.add(segment);
+      this.#marked.clear();
+    }
+    for (const segment of this.#saved) {
+      await this.#restoreSlots(segment);
+      this.#saved.delete(segment);
     }
   }
 
-  /** Whether the log's present file lacks space that was prepared in it. */
-  async #isCurrentLost(): Promise<boolean> {
-    const { segments, files } = this.#deps;
+  /**
+   * Whether the file that the log is writing is lost. The log cannot go on there, so the brick must
+   * stop. Its next start knows of the damage.
+   */
+  async mustStop(): Promise<boolean> {
+    const { segments, files, noteLogDamaged } = this.#deps;
     const { current } = segments;
     const { number, preparedBytes, epoch } = current;
     if (preparedBytes === 0 || (await files.sizeOnDisk(number)) >= preparedBytes) return false;
-    return current.epoch === epoch;
-  }
-
-  /** The log cannot go on in a lost file. The brick must stop, and its next start heals it. */
-  async mustStop(): Promise<boolean> {
-    if (!(await this.#isCurrentLost())) return false;
-    await this.#deps.noteLogDamaged();
+    if (current.epoch !== epoch) return false;
+    await noteLogDamaged();
     return true;
   }
 
@@ -131,6 +134,7 @@ export class LostFiles {
     const short = await findShortFiles(this.#deps, settled);
     for (const segment of short) {
       this.#marked.delete(segment);
+      this.#saved.delete(segment);
       this.#found.add(segment);
     }
     if (short.some(({ liveBytes }) => liveBytes > 0)) this.onLoss();
@@ -171,11 +175,12 @@ export class LostFiles {
   async #restoreSlots(segment: Segment): Promise<void> {
     const { segments, files } = this.#deps;
     const { lostFromBytes } = segment;
-    if (!Number.isFinite(lostFromBytes)) return;
+    if (segment.state !== "slots" || !Number.isFinite(lostFromBytes)) return;
     const fromBytes = lostFromBytes - (lostFromBytes % slotBytes);
+    await files.createIfLost(segment.number);
     await files.with(segment.number, async (file) => {
       // The file may have lost more since its chunks were marked. The next look notices that.
-      if ((await file.sizeBytes()) < lostFromBytes) throw new DiskError("EIO", "a file shrinks");
+      if ((await file.sizeBytes()) < lostFromBytes) throw new DiskError("EIO", `the file of segment ${segment.number} was cut short again`);
       if (!(await file.allocate?.(fromBytes, segments.segmentBytes - fromBytes))) {
         const zeros = Buffer.alloc(slotBytes);
         for (let at = fromBytes; at < segments.slots.segmentBytes; at += slotBytes)

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { test } from "node:test";
@@ -54,4 +54,32 @@ test("on a real disk, chunks in several segments survive a checkpoint and two re
   } finally {
     rmSync(folder, { recursive: true });
   }
+});
+
+test("on a real disk, an open store notices files of slots that are deleted or cut short", async (t) => {
+  const folder = mkdtempSync(path.join(tmpdir(), "end-store-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const chunks = Array.from({ length: 32 }, (_, at) => Buffer.alloc(MiB / 16, at));
+  const putAll = async (store: Store) => {
+    for (const bytes of chunks)
+      await new Promise((resolve) => store.chunks.put(chunkKey(bytes), bytes, origin, resolve));
+  };
+  const store = await openAt(folder);
+  await putAll(store);
+  const [deleted, cut] = readdirSync(path.join(folder, "log"))
+    .filter((name) => name.startsWith("slots-"))
+    .map((name) => path.join(folder, "log", name)) as [string, string];
+  rmSync(deleted);
+  truncateSync(cut, 1000);
+  const damaged: Buffer[] = [];
+  store.chunks.onDamaged = (key) => damaged.push(key);
+  await store.lostFiles.step();
+  assert.ok(damaged.length > 0 && !damaged.some((key) => store.chunks.has(key)));
+  assert.deepEqual([statSync(deleted).size, statSync(cut).size], [MiB, MiB]);
+  await putAll(store);
+  await store.close();
+  const again = await openAt(folder);
+  for (const bytes of chunks)
+    assert.deepEqual(await again.chunks.read(chunkKey(bytes)), { ok: true, bytes });
+  await again.close();
 });

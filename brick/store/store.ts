@@ -179,7 +179,7 @@ export class Store {
     if (replayed.torn !== null) await eraseTorn(files, replayed.torn);
     // A file that was truncated while the log wrote to it has a hole, and may have its length.
     const holed = superblock.damaged ? table.byNumber.get(checkpoint.segment) : undefined;
-    if (holed !== undefined)
+    if (holed?.state === "closed")
       holed.lostFromBytes = Math.min(holed.lostFromBytes, table.segmentBytes);
     const last = replayed.clean ? table.byNumber.get(replayed.end.segment) : undefined;
     segments.start(last ?? null);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { chunkKey } from "../../../brick/chunk/key.ts";
+import { flattenFromCount } from "../../../brick/cluster/flattening.ts";
 import { type MapWriteRequest, mapWriteMessage } from "../../../brick/map/messages/map-messages.ts";
 import { decodeReplicaHead } from "../../../brick/map/replica/replica-messages.ts";
 import { partsOf } from "../../../brick/map/table/stored-parts.ts";
@@ -172,6 +173,28 @@ for (const [asker, { prepare, ask }] of Object.entries(askers)) {
     assert.equal(cluster.state.gcEpoch, gcEpoch);
   });
 }
+
+test("a holder heals the copy that a flattening has found missing", async () => {
+  const cluster = await begin();
+  let name = volumeName;
+  let key: Buffer = Buffer.alloc(0);
+  for (let depth = 1; depth <= flattenFromCount; depth += 1) {
+    if (depth === 2) key = chunkKey(await cluster.disk.expectIn(name).write(0, grainBytes));
+    const as = `clone${depth}`;
+    await cluster.snapshot(as, name);
+    if (depth === flattenFromCount) {
+      await cluster.run(5000);
+      cluster.node(bricksWith(cluster, key)[0]!).store.chunks.drop(key);
+    }
+    await cluster.api("POST /v1/volumes/{name}/clone", { name, snapshot: as, as });
+    name = as;
+  }
+  await cluster.until(() => cluster.sum(({ heal }) => heal.counters.healedChunks) === 1, 15_000);
+  assert.equal(
+    cluster.sum(({ gc }) => gc.counters.shortfalls),
+    0,
+  );
+});
 
 test("status is not OK while a copy that a read has missed cannot be healed", async () => {
   const cluster = await begin();
