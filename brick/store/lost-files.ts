@@ -180,7 +180,8 @@ export class LostFiles {
     await files.createIfLost(segment.number);
     await files.with(segment.number, async (file) => {
       // The file may have lost more since its chunks were marked. The next look notices that.
-      if ((await file.sizeBytes()) < lostFromBytes) throw new DiskError("EIO", `the file of segment ${segment.number} was cut short again`);
+      if ((await file.sizeBytes()) < lostFromBytes)
+        throw new DiskError("EIO", `the file of segment ${segment.number} was cut short again`);
       if (!(await file.allocate?.(fromBytes, segments.segmentBytes - fromBytes))) {
         const zeros = Buffer.alloc(slotBytes);
         for (let at = fromBytes; at < segments.slots.segmentBytes; at += slotBytes)

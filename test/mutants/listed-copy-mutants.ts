@@ -2,15 +2,13 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant leaves a copy in the map that does not exist. */
 export const listedCopyMutants: readonly Mutant[] = [
-  ...inFile("test/sim/bricks/lost-files.test.ts", [
-    {
-      name: "lost files: a chunk beyond the end of its file counts as whole",
-      file: "brick/store/index/chunk-index.ts",
-      text: "isLost ? { ...entry, damaged: true } : entry",
-      instead: "entry",
-      scenario: "a write counts no copy in files of slots that were deleted before a start",
-    },
-  ]),
+  {
+    name: "lost files: a chunk beyond the end of its file counts as whole until it is read",
+    file: "brick/store/index/chunk-index.ts",
+    text: "isLost ? { ...entry, damaged: true } : entry",
+    instead: "entry",
+    caughtBy: ["test/sim/bricks/lost-files.test.ts"],
+  },
   ...inFile("test/sim/bricks/listed-copies.test.ts", [
     {
       name: "listed copies: a joining replica does not fetch a small write that it is listed for",

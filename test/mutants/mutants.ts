@@ -21,6 +21,7 @@ import { handoverMutants } from "./handover-mutants.ts";
 import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { keptSnapshotMutants } from "./kept-snapshot-mutants.ts";
 import { limitMutants } from "./limit-mutants.ts";
+import { listedCopyMutants } from "./listed-copy-mutants.ts";
 import { longWorkMutants } from "./long-work-mutants.ts";
 import { machineMutants } from "./machine-mutants.ts";
 import { mirrorLinkMutants } from "./mirror-link-mutants.ts";
@@ -113,6 +114,7 @@ export const mutants: readonly Mutant[] = [
   ...storeMutants,
   ...releaseMutants,
   ...slotMutants,
+  ...listedCopyMutants,
   ...dataPathMutants,
   ...compactionMutants,
   ...handoverMutants,
