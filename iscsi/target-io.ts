@@ -4,6 +4,7 @@ import { isSocketClosedByPeer } from "../brick/platform/linux/c-library-io.ts";
 import { createTcpServer } from "../brick/platform/linux/tcp-server-io.ts";
 import { adoptSocket, descriptorOf, type OnRead } from "../brick/rpc/adopt-socket-io.ts";
 import { plainAddress } from "../brick/rpc/ip-address.ts";
+import { listenHost } from "../brick/rpc/listen-host-io.ts";
 import { Turns } from "../brick/rpc/turns-io.ts";
 import {
   closeNow,
@@ -38,7 +39,10 @@ const lingerMs = 2_000;
 /** All strangers read into this buffer. Their bytes are copied out of it at once. */
 const strangerBuffer = Buffer.alloc(strangerReadBytes);
 
-export function listenTarget(portalGroup: PortalGroup, listen: string): Promise<TargetListener> {
+export async function listenTarget(
+  portalGroup: PortalGroup,
+  listen: string,
+): Promise<TargetListener> {
   const connections = new Set<Connection>();
   const sockets = new Set<net.Socket>();
   const turns = new Turns();
@@ -49,7 +53,7 @@ export function listenTarget(portalGroup: PortalGroup, listen: string): Promise<
     driven.once("close", () => sockets.delete(driven));
   });
   const at = listen.lastIndexOf(":");
-  const host = listen.slice(0, at).replace(/^\[(.*)\]$/, "$1");
+  const host = await listenHost(listen.slice(0, at).replace(/^\[(.*)\]$/, "$1"));
   return new Promise((resolve, reject) => {
     server.once("error", reject);
     server.listen({ host, port: Number(listen.slice(at + 1)) }, () => {

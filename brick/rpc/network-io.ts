@@ -11,6 +11,7 @@ import { oldestOfBusiest } from "./eviction.ts";
 import { frameBodyBytesMax, frameHeaderBytes, messageBodyBytes, messageTypeMax } from "./frame.ts";
 import { type HandshakeIdentity, refusalTexts } from "./handshake.ts";
 import { inquire } from "./inquiry-io.ts";
+import { listenHost } from "./listen-host-io.ts";
 import { inquiryMessage } from "./message.ts";
 
 /**
@@ -106,8 +107,9 @@ interface Peer {
 
 /** Resolves once the brick listens; rejects with Node's error if the address is in use. */
 export async function openNetwork(options: NetworkOptions): Promise<RealNetwork> {
+  const boundHost = await listenHost(parseAddress(options.listen).host);
   const network = new TcpNetwork(options);
-  await network.listen();
+  await network.listen(boundHost);
   return network;
 }
 
@@ -156,7 +158,7 @@ class TcpNetwork implements RealNetwork {
     this.#keepaliveTimer = setInterval(() => this.#checkConnections(), keepaliveEveryMs);
   }
 
-  listen(): Promise<void> {
+  listen(boundHost: string): Promise<void> {
     const { host, port } = parseAddress(this.#options.listen);
     return new Promise((resolve, reject) => {
       const refused = (error: Error) => {
@@ -164,7 +166,7 @@ class TcpNetwork implements RealNetwork {
         reject(error);
       };
       this.#server.once("error", refused);
-      this.#server.listen({ host, port }, () => {
+      this.#server.listen({ host: boundHost, port }, () => {
         this.#server.off("error", refused);
         this.#server.on("error", (error) => this.#options.log(`network: ${error.message}`, "warn"));
         const bound = this.#server.address() as net.AddressInfo;
@@ -490,7 +492,9 @@ class TcpNetwork implements RealNetwork {
   #noteClosed(connection: Connection, why: CloseReason): void {
     const wasStranger = this.#strangers.delete(connection);
     if (why.code === "fault") this.stats.faultyConnections += 1;
-    if (why.code === "refused" || (why.code === "deadline" && wasStranger)) {
+    // On a bad link, every probe runs out of time.
+    const isLate = why.code === "deadline" && wasStranger && !connection.isInquiry;
+    if (why.code === "refused" || isLate) {
       this.stats.refusedConnections += 1;
       this.#logRefusal(connection, why);
     }

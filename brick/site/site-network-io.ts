@@ -7,6 +7,7 @@ import { addressText, parseAddress } from "../rpc/address.ts";
 import { type CloseReason, Connection, type ConnectionEvents } from "../rpc/connection-io.ts";
 import { addressGroups, type Grouped, oldestOfBusiest } from "../rpc/eviction.ts";
 import { type HandshakeIdentity, isHelloWith, type RefusalReason } from "../rpc/handshake.ts";
+import { listenHost } from "../rpc/listen-host-io.ts";
 import { strangersMax } from "../rpc/network-io.ts";
 import { Turns } from "../rpc/turns-io.ts";
 import { ProvenConnection } from "./site-connection-io.ts";
@@ -47,7 +48,8 @@ export class RealSiteNetwork extends SitePackets implements SiteNetwork {
   /** Listens for TCP and UDP. Rejects with Node's error, and may then be called again. */
   async openPort(listen: string): Promise<this> {
     const server = createTcpServer((socket) => this.#admit(socket));
-    await once(server.listen(parseAddress(listen)), "listening");
+    const given = parseAddress(listen);
+    await once(server.listen(given.port, await listenHost(given.host)), "listening");
     const { address: host, port } = server.address() as net.AddressInfo;
     await this.bind({ host, port }).catch((error: unknown) => {
       server.close();

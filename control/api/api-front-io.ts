@@ -4,6 +4,7 @@ import type { Duplex } from "node:stream";
 import { createTcpServer } from "../../brick/platform/linux/tcp-server-io.ts";
 import type { Log } from "../../brick/platform/log-levels.ts";
 import { oldestOfBusiest } from "../../brick/rpc/eviction.ts";
+import { listenHost } from "../../brick/rpc/listen-host-io.ts";
 import { Turns } from "../../brick/rpc/turns-io.ts";
 import { MiB } from "../../brick/sizes.ts";
 import { ApiConnection } from "./api-connection-io.ts";
@@ -57,11 +58,12 @@ export interface ApiFront {
 }
 
 export async function listenApiFront(options: ApiFrontOptions): Promise<ApiFront> {
+  const host = await listenHost(options.host);
   const front = new Front(options);
   const server = createTcpServer((socket) => front.accept(socket));
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
-    server.listen(options.port, options.host, () => {
+    server.listen(options.port, host, () => {
       server.off("error", reject);
       resolve();
     });

@@ -1,6 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { judgeBrick, judgeCapacities, judgePeer, type PeerFacts } from "./brick-checks.ts";
+import {
+  judgeBrick,
+  judgeCapacities,
+  judgePeer,
+  judgeProblems,
+  type PeerFacts,
+} from "./brick-checks.ts";
 
 function peer(...answers: [string, string, string]): PeerFacts {
   const roles = ["peer", "API", "portal"] as const;
@@ -16,6 +22,18 @@ test("a stopped brick comes with the command that starts it", () => {
   const byHand = judgeBrick({ ...brick, isInstalled: false });
   assert.equal(byHand.remedy, "endisk brick --data /srv/disk1");
   assert.equal(judgeBrick({ ...brick, isRunning: true }).severity, "ok");
+});
+
+test("an address that the other bricks cannot reach is an error on its own machine too", () => {
+  const what = "no other brick can connect to brick 2 at its API address node2:3280";
+  const found = judgeProblems([
+    { code: "address_unreachable", what },
+    { code: "space_low", what: "space is low" },
+  ]);
+  assert.deepEqual(
+    found.map(({ severity, text }) => [severity, text]),
+    [["error", what]],
+  );
 });
 
 test("a blocked port is told from a stopped brick, and a blocked portal is only a warning", () => {

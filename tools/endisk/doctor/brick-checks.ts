@@ -1,5 +1,6 @@
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
+import type { Problem } from "../../../control/api/resources/cluster-resources.ts";
 import { unitOf } from "../../linux/brick-units.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
 import { error, type Finding, ok, warning } from "./findings.ts";
@@ -68,6 +69,19 @@ export function judgeCapacities(bricks: readonly CapacityFacts[]): Finding[] {
     const units = some.map((brick) => shellWord(unitOf(brick.folder)));
     return warning("capacity", text, `systemctl restart ${units.join(" ")}`);
   });
+}
+
+/** A brick's own address, whose name means loopback here, and that stays on loopback. */
+export function judgeLoopbackName(number: number, host: string, address: string): Finding {
+  const text = `brick ${number} listens at ${host}, which means ${address} here, so no other machine can connect`;
+  return warning("network", text, `editor /etc/hosts  # give ${host} this machine's address`);
+}
+
+/** What only the other bricks can see: this machine reaches its own addresses in any case. */
+export function judgeProblems(problems: readonly Pick<Problem, "code" | "what">[]): Finding[] {
+  return problems
+    .filter(({ code }) => code === "address_unreachable" || code === "network_faulty")
+    .map(({ what }) => error("network", what, "endisk status  # says what to check"));
 }
 
 export function judgePeer({ number, ports, path }: PeerFacts): Finding {

@@ -3,6 +3,7 @@ import { networkInterfaces } from "node:os";
 import { join, resolve } from "node:path";
 import { logFolder } from "../../../brick/log/segment-files.ts";
 import { parseAddress, withHostFor } from "../../../brick/rpc/address.ts";
+import { listenHost, loopbackAddressOf } from "../../../brick/rpc/listen-host-io.ts";
 import { probePort } from "../../../control/api/blocked-ports-io.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { installedBricks } from "../../linux/installed-bricks-io.ts";
@@ -22,7 +23,9 @@ import {
   type CapacityFacts,
   judgeBrick,
   judgeCapacities,
+  judgeLoopbackName,
   judgePeer,
+  judgeProblems,
   type PeerFacts,
 } from "./brick-checks.ts";
 import { error, type Finding } from "./findings.ts";
@@ -41,6 +44,7 @@ export async function examineBricks(folders: readonly string[]): Promise<Finding
   const findings: Finding[] = [];
   const capacities: CapacityFacts[] = [];
   const peersByCluster = new Map<string, readonly Peer[]>();
+  const seenByOthers = new Map<string, Finding[]>();
   for (const folder of folders.map((given) => resolve(given))) {
     const isInstalled = installedBricks().includes(folder);
     const list = `ls -la ${shellWord(folder)}`;
@@ -56,16 +60,21 @@ export async function examineBricks(folders: readonly string[]): Promise<Finding
       findings.push(judgeBrick({ folder, number, isRunning, isInstalled }));
       capacities.push(capacityFacts(folder, identity));
       // The identity names only the bricks of the day on which this one joined.
-      const current = isRunning ? await currentPeers(folder) : null;
+      const status = isRunning ? await statusAt(folder) : null;
+      const current = status?.bricks.filter(
+        (it) => it.status !== "removed" && it.status !== "failed",
+      );
       const others = peers.filter((peer) => peer.number !== number);
-      if (current !== null || !peersByCluster.has(clusterId)) {
+      if (current !== undefined || !peersByCluster.has(clusterId)) {
         peersByCluster.set(clusterId, current ?? others);
       }
+      if (status !== null) seenByOthers.set(clusterId, judgeProblems(status.health.problems));
+      findings.push(...(await loopbackNames(identity)));
     } catch (fault) {
       findings.push(error("brick", failureOf(fault).text, `sudo ${list}`));
     }
   }
-  findings.push(...judgeCapacities(capacities));
+  findings.push(...judgeCapacities(capacities), ...[...seenByOthers.values()].flat());
   const peers = [...peersByCluster.values()].flat();
   return [...findings, ...(await Promise.all(peers.map(peerFacts))).map(judgePeer)];
 }
@@ -85,11 +94,21 @@ function capacityFacts(folder: string, identity: BrickIdentity): CapacityFacts {
   };
 }
 
-async function currentPeers(folder: string): Promise<readonly Peer[] | null> {
+async function loopbackNames({ number, listen, portal, api }: BrickIdentity): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const host of new Set([listen, portal, api].map((it) => parseAddress(it).host))) {
+    // The check of the ports reports a name that is unknown.
+    const address = await loopbackAddressOf(host).catch(() => null);
+    if (address === null || (await listenHost(host)) !== host) continue;
+    findings.push(judgeLoopbackName(number, host, address));
+  }
+  return findings;
+}
+
+async function statusAt(folder: string) {
   const api = apiClient({ ...findCluster({ data: folder }), deadlineMs: answerMsMax });
   const reply = await api("GET /v1/status");
-  if (!reply.ok) return null;
-  return reply.value.bricks.filter(({ status }) => status !== "removed" && status !== "failed");
+  return reply.ok ? reply.value : null;
 }
 
 async function peerFacts(peer: Peer): Promise<PeerFacts> {
