@@ -77,3 +77,9 @@ export function isDoubted({ gc }: ClusterState, holders: readonly BrickNumber[])
 export function isTooOld(protectedIn: number, present: number): boolean {
   return protectedIn < present - 1;
 }
+
+/**
+ * Data that becomes garbage in one GC epoch (mark pass) can be swept after two more epochs. By then
+ * it has gone unmarked for two full epochs.
+ */
+export const epochsToWait = 2;

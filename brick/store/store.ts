@@ -249,6 +249,7 @@ export class Store {
       segments,
       index,
       indexSpace,
+      counters,
       queuedBytes,
       queuedSlotBytes: () => this.#writer.queuedBytes,
     });

@@ -84,7 +84,7 @@ export const regressionMutants: Mutant[] = [
   },
   {
     name: "regression: a stalled brick still counts on its hidden bytes",
-    file: "brick/upkeep/gc/gc.ts",
+    file: "brick/store/space/garbage-ledger.ts",
     text: "this.#stall.isStalled ? 0 : ",
     instead: "",
     caughtBy: ["brick/upkeep/gc/gc.test.ts"],

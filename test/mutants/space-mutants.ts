@@ -227,10 +227,10 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a failure domain that must hold a copy of every chunk limits the free space",
     },
   ]),
-  ...inFile("brick/upkeep/gc/stall-watch.test.ts", [
+  ...inFile("brick/store/space/stall-watch.test.ts", [
     {
       name: "space: a brick waits for ever on hidden bytes",
-      file: "brick/upkeep/gc/stall-watch.ts",
+      file: "brick/store/space/stall-watch.ts",
       text: "roundMs)) this.isStalled = true;",
       instead: "roundMs)) this.isStalled = false;",
       scenario: "a blocked brick declares a stall only after a long wait with no space freed",

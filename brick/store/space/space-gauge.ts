@@ -4,6 +4,7 @@ import type { Segments } from "../../log/segments.ts";
 import type { Clock } from "../../platform/platform.ts";
 import { GiB } from "../../sizes.ts";
 import type { ChunkIndex } from "../index/chunk-index.ts";
+import { type GarbageCounters, type GarbageEstimate, GarbageLedger } from "./garbage-ledger.ts";
 import type { IndexSpace } from "./index-space.ts";
 import { limitsOf, type SpaceLimits, type StoreSpace } from "./space.ts";
 import { UsableCapacity } from "./usable-capacity.ts";
@@ -18,16 +19,6 @@ import { UsableCapacity } from "./usable-capacity.ts";
  * that held it. Both limits are proportional to the remaining space, so writers slow down gradually
  * and never exhaust it.
  */
-
-/** The garbage among a brick's chunks, as garbage collection estimates it. */
-export interface GarbageEstimate {
-  /** Chunks that nothing names any more, and that are not dropped yet. */
-  readonly deadBytes: number;
-  /** Overwritten parts of chunks that are still needed for their other parts. */
-  readonly hiddenBytes: number;
-  /** How long a round of garbage collection takes. */
-  readonly roundMs: number;
-}
 
 /** Writes are throttled so that free space lasts this many GC rounds, the time to sweep garbage. */
 const roundsToLast = 2;
@@ -51,17 +42,17 @@ interface GaugeDeps {
   readonly segments: Segments;
   readonly index: ChunkIndex;
   readonly indexSpace: IndexSpace;
+  readonly counters: GarbageCounters;
   /** Bytes that wait for the log. */
   queuedBytes(): number;
   queuedSlotBytes(): number;
 }
 
 export class SpaceGauge {
-  /** Estimates this brick's garbage. Garbage collection replaces this default when it starts. */
-  garbage: () => GarbageEstimate = () => ({ deadBytes: 0, hiddenBytes: 0, roundMs: 0 });
   /** False until the segment cleaner runs, and while it finds no segment to free. */
   mayClean = false;
   readonly capacity: UsableCapacity;
+  readonly ledger: GarbageLedger;
   readonly #deps: GaugeDeps;
   #isFull = false;
   #shortUntilMs = Number.NEGATIVE_INFINITY;
@@ -69,6 +60,12 @@ export class SpaceGauge {
   constructor(deps: GaugeDeps) {
     this.#deps = deps;
     this.capacity = new UsableCapacity(deps.capacityBytes, deps.segments.table);
+    const { clock, counters } = deps;
+    this.ledger = new GarbageLedger({ clock, counters, storedBytes: () => this.storedBytes() });
+  }
+
+  garbage(): GarbageEstimate {
+    return this.ledger.estimate();
   }
 
   space(): StoreSpace {

@@ -1,10 +1,5 @@
+import { epochsToWait } from "../../cluster/epochs.ts";
 import type { GcOptions } from "./gc-options.ts";
-
-/**
- * Data that becomes garbage in one GC epoch (mark pass) can be swept after two more epochs. By then
- * it has gone unmarked for two full epochs.
- */
-export const epochsToWait = 2;
 
 /** A brick requests GC when its garbage reaches this fraction of its remaining space. */
 const headroomShare = 1 / 8;

@@ -9,8 +9,8 @@ import type { VolumeRecord } from "../../cluster/cluster-state.ts";
 import { TimeShare } from "../../platform/time-share.ts";
 import { Workers } from "../../platform/workers.ts";
 import { KiB } from "../../sizes.ts";
+import { stallMsMin } from "../../store/space/stall-watch.ts";
 import { Gc } from "./gc.ts";
-import { stallMsMin } from "./stall-watch.ts";
 
 /** Starts garbage collection on the primary. No leader runs the epochs that it requests. */
 function gcOn(cluster: MapCluster, hiddenBytes = 0) {

@@ -6,37 +6,28 @@ import {
   decodeChunkMark,
 } from "../../chunk/mark-messages.ts";
 import type { SpacePressure } from "../../cluster/brick-reports.ts";
-import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
-import { markPassOf, mayGetReleases, mayKeepMarks } from "../../cluster/epochs.ts";
-import {
-  fillOf,
-  type GarbageBytes,
-  garbageOf,
-  hiddenShareOf,
-  paceOf,
-} from "../../cluster/space/brick-space.ts";
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { epochsToWait, markPassOf, mayGetReleases, mayKeepMarks } from "../../cluster/epochs.ts";
+import { fillOf, paceOf } from "../../cluster/space/brick-space.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { pendingChunkNames } from "../../map/replica/pending-changes.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
-import { Throughput } from "../../metrics/throughput.ts";
 import type { Platform } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Worker, Workers } from "../../platform/workers.ts";
 import type { Calls } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import type { GarbageEstimate } from "../../store/space/space-gauge.ts";
+import type { GarbageLedger } from "../../store/space/garbage-ledger.ts";
 import type { Store } from "../../store/store.ts";
 import type { MapWalk } from "../walk/map-walk.ts";
 import { Cleaning } from "./cleaning.ts";
-import { EpochDemand, epochsToWait } from "./epoch-demand.ts";
-import { GarbageLedger, type GarbageTotals, roundMsMin } from "./garbage-ledger.ts";
+import { EpochDemand } from "./epoch-demand.ts";
 import { type GcOptions, gcOptionsDefault } from "./gc-options.ts";
 import { isAnyBrickDown } from "./mark-page.ts";
 import { type MarkCounters, MarkWalk } from "./mark-walk.ts";
 import { releaseBetween } from "./released-data.ts";
 import { Releaser, releaseDelayMs } from "./releaser.ts";
 import { type PastCount, SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
-import { StallWatch } from "./stall-watch.ts";
 import { Sweeper } from "./sweep.ts";
 import { VisibleSpace } from "./visible-space.ts";
 
@@ -92,20 +83,14 @@ export class Gc {
   readonly #marks: MarkWalk;
   readonly #sweeper: Sweeper;
   readonly #releaser: Releaser;
-  /** About as many bytes as were released lately are on their way to being released. */
-  readonly #released = new Throughput(3 * releaseDelayMs);
-  /** The garbage that this brick had reported before it restarted. */
-  #inheritedBytes = 0;
   /** `MapCounters.coveredBytes` when it was last seen, and when it was last told to others. */
   readonly #covered = { seenBytes: 0, toldBytes: 0 };
   readonly #demand: EpochDemand;
   readonly #pastSpace: SnapshotSpaceWalk;
   readonly #visibleSpace: VisibleSpace;
-  readonly #ledger = new GarbageLedger();
-  readonly #stall = new StallWatch();
+  readonly #ledger: GarbageLedger;
   #seen: ClusterState | null = null;
   #wasFull = false;
-  #recent: { atMs: number; storedBytes: number; estimate: GarbageEstimate } | null = null;
   /** A full brick delays refusing writes until this GC epoch is swept or this deadline passes. */
   #reclaiming = { epoch: 0, untilMs: 0 };
   #closed = false;
@@ -132,7 +117,15 @@ export class Gc {
     this.#pastSpace = new SnapshotSpaceWalk(shared);
     this.#visibleSpace = new VisibleSpace(shared);
     deps.map.markedIn = (replica) => this.#marks.markedIn(replica);
-    deps.store.gauge.garbage = () => this.#recentEstimate();
+    this.#ledger = deps.store.gauge.ledger;
+    this.#ledger.open({
+      self: deps.self,
+      boot: deps.store.superblock.boot,
+      releaseMs: 3 * releaseDelayMs,
+      state: () => deps.state(),
+      ignoresReleases: () => this.#ignoresReleases(),
+      ledHiddenBytes: () => deps.compactor.totals.hiddenBytes,
+    });
     this.#serve();
     this.#sweeping = deps.workers.add("sweep", () => this.#sweep());
     const isSweeping = () => this.#sweeper.isSweeping;
@@ -179,11 +172,7 @@ export class Gc {
     const { store, self } = this.#deps;
     store.protection.advanceTo(state.gcEpoch);
     store.marks.mayKeep = mayKeepMarks(state, self, store.superblock.boot);
-    const own = brickOf(state, self);
-    if (own !== undefined && own.boot < store.superblock.boot) {
-      this.#inheritedBytes = garbageOf(own).deadBytes;
-    }
-    this.#ledger.onState(state, this.#totals(), this.#nowMs());
+    this.#ledger.onState(state);
     const release = this.#seen && releaseBetween(this.#seen, state);
     const isNewPass = this.#seen === null || markPassOf(this.#seen) !== markPassOf(state);
     if (isNewPass) this.#deps.walk.wake();
@@ -229,7 +218,7 @@ export class Gc {
     const { store } = this.#deps;
     const { gauge } = store;
     return {
-      ...this.#ownGarbage(),
+      ...this.#ledger.report(),
       reserveBytes: Math.max(0, store.space().capacityBytes - gauge.fittingBytes()),
       debtBytes: this.#deps.compactor.totals.debtBytes,
       lastSweptBytes: this.#ledger.lastSweptBytes,
@@ -253,49 +242,9 @@ export class Gc {
     return this.#deps.platform.clock.nowMs();
   }
 
-  #totals(): GarbageTotals {
-    const { unreleasedBytes, sweptBytes } = this.#deps.store.counters;
-    return {
-      unreleasedBytes: this.#inheritedBytes + unreleasedBytes,
-      sweptBytes,
-    };
-  }
-
   #ignoresReleases(): boolean {
     const { store, self } = this.#deps;
     return !store.protection.obeysReleases || !mayGetReleases(this.#deps.state(), self);
-  }
-
-  #ownGarbage(): GarbageBytes {
-    const storedBytes = this.#deps.store.gauge.storedBytes();
-    return {
-      storedBytes,
-      deadBytes: Math.min(storedBytes, this.#ledger.unsweptBytes(this.#totals())),
-      hiddenBytes: this.#deps.compactor.totals.hiddenBytes,
-    };
-  }
-
-  /** Estimates this brick's garbage. Hidden bytes are assumed to be spread like the data. */
-  #estimate(): GarbageEstimate {
-    const nowMs = this.#nowMs();
-    const own = this.#ownGarbage();
-    const hidden = hiddenShareOf(this.#deps.state(), this.#deps.self, own);
-    const hiddenBytes = this.#stall.isStalled ? 0 : Math.round(hidden * own.storedBytes);
-    const deadBytes = own.deadBytes + this.#released.recentBytes(nowMs);
-    // Only the garbage that no release frees has to wait for a round.
-    const sweptShare = this.#ignoresReleases() ? 1 : own.deadBytes / (deadBytes + hiddenBytes + 1);
-    const roundMs = Math.max(roundMsMin, sweptShare * this.#ledger.roundMs(nowMs));
-    return { deadBytes, hiddenBytes, roundMs };
-  }
-
-  /** The gauge asks several times for each put, so an estimate is reused for up to 1 ms. */
-  #recentEstimate(): GarbageEstimate {
-    const atMs = Math.floor(this.#nowMs());
-    const storedBytes = this.#deps.store.gauge.storedBytes();
-    if (this.#recent?.atMs !== atMs || this.#recent.storedBytes !== storedBytes) {
-      this.#recent = { atMs, storedBytes, estimate: this.#estimate() };
-    }
-    return this.#recent.estimate;
   }
 
   /** Requests an urgent GC of data that is marked live for the last time in `epoch`. */
@@ -332,7 +281,7 @@ export class Gc {
       (brick) => paceOf(brick) === "throttled" || fillOf(brick) === "reclaiming",
     );
     if (isAwaited) return 1;
-    return Math.min(1, this.#ownGarbage().deadBytes / Math.max(1, gauge.headroomBytes()));
+    return Math.min(1, this.#ledger.report().deadBytes / Math.max(1, gauge.headroomBytes()));
   }
 
   #serve(): void {
@@ -360,7 +309,7 @@ export class Gc {
       const { releasedBytes } = counters;
       const pinned = pendingChunkNames(map.replicas());
       counters.unreleasedBytes += store.marks.release(gcEpoch, some, pinned);
-      this.#released.add(this.#nowMs(), counters.releasedBytes - releasedBytes);
+      this.#ledger.noteReleased(counters.releasedBytes - releasedBytes);
     }
     this.#demand.noteChanges();
   }
@@ -385,7 +334,7 @@ export class Gc {
     if (isDue && (await this.#sweeper.sweep())) {
       this.#sweeping.noteProgress();
       this.#demand.noteSwept(this.sweptEpoch);
-      this.#ledger.noteSwept(this.sweptEpoch, this.#totals(), this.#nowMs() - begunMs);
+      this.#ledger.noteSwept(this.sweptEpoch, this.#nowMs() - begunMs);
     }
     if (await this.#sweeper.check()) this.#deps.nudge();
     this.#watchForStall();
@@ -395,14 +344,10 @@ export class Gc {
   }
 
   #watchForStall(): void {
-    const { gauge, counters } = this.#deps.store;
-    const nowMs = this.#nowMs();
-    this.#stall.update({
-      nowMs,
+    const { gauge } = this.#deps.store;
+    this.#ledger.watchForStall({
       headroomBytes: gauge.headroomBytes(),
       stepBytes: gauge.limits().stepBytes,
-      sweptBytes: counters.sweptBytes + counters.releasedBytes,
-      roundMs: this.#ledger.roundMs(nowMs),
       isAnyBrickDown: isAnyBrickDown(this.#deps.state()),
     });
   }

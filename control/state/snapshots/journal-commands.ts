@@ -7,6 +7,7 @@ import {
   type SnapshotVolume,
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
+import { epochsToWait } from "../../../brick/cluster/epochs.ts";
 import {
   decodeRecoveryPoints,
   encodeRecoveryPoints,
@@ -15,7 +16,6 @@ import {
   withRecoveryPoint,
 } from "../../../brick/cluster/recovery-points.ts";
 import { isSpaceComing } from "../../../brick/cluster/space-freed.ts";
-import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "../command-row.ts";
 import { limits } from "../limits/limits.ts";

@@ -8,6 +8,7 @@ import {
   volumeByUuid,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
+import { epochsToWait } from "../../../brick/cluster/epochs.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { guestOf } from "../../../brick/cluster/records/guests.ts";
 import { inheritedLabels, labelled } from "../../../brick/cluster/records/labels.ts";
@@ -15,7 +16,6 @@ import { quotaPercents, reachedPercent } from "../../../brick/cluster/records/pr
 import { destroyedForSpace, isSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { oldestOfBusiest, withoutBusiest } from "../../../brick/rpc/eviction.ts";
-import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
 import { restoreObstacle } from "../backups/restore-commands.ts";
 import { areWritesHeldUp, isShortageCertain, isShortOfSpace } from "../bricks/free-space.ts";
 import { type Applied, done, refuse } from "../command-result.ts";

@@ -1,8 +1,8 @@
 import { randomFillSync, randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
+import { epochsToWait } from "../../../brick/cluster/epochs.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
-import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
 import { parseOption, wholeNumberSchema } from "../../../tools/endisk/command-line/options.ts";
 import { table } from "../../../tools/endisk/command-line/table.ts";
 import { type Initiator, transferCdb } from "../../harness/load/initiator-io.ts";

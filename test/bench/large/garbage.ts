@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
+import { epochsToWait } from "../../../brick/cluster/epochs.ts";
 import { MiB } from "../../../brick/sizes.ts";
-import { epochsToWait } from "../../../brick/upkeep/gc/epoch-demand.ts";
 import { parseOption, wholeNumberSchema } from "../../../tools/endisk/command-line/options.ts";
 import { table } from "../../../tools/endisk/command-line/table.ts";
 import type { RealCluster } from "../../harness/real-cluster-io.ts";
