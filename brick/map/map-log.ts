@@ -31,6 +31,7 @@ type StoreEffects = Pick<
   | "hasChunk"
   | "protectChunk"
   | "journal"
+  | "isTableFull"
   | "mayCheckpoint"
   | "isLogShort"
   | "abandonQueued"
@@ -63,14 +64,14 @@ export class MapLog implements StoreParticipant {
   constructor(
     platform: Platform,
     self: BrickNumber,
-    memory: Pick<MemoryParts, "mapTableBytes">,
+    memory: Pick<MemoryParts, "mapTableBytes" | "changedRecordBytes">,
     effects: Omit<ReplicaEffects, keyof StoreEffects>,
   ) {
     const cacheEntriesMax = Math.floor(memory.mapTableBytes / cachedRecordBytes);
     this.table = new MapTable({ cacheBytesMax: memory.mapTableBytes, cacheEntriesMax });
     this.#platform = platform;
     this.#self = self;
-    this.effects = { ...effects, ...this.#storeEffects() };
+    this.effects = { ...effects, ...this.#storeEffects(memory.changedRecordBytes) };
   }
 
   replicas(): IterableIterator<Replica> {
@@ -211,7 +212,7 @@ export class MapLog implements StoreParticipant {
     for (const replica of this.#replicas.values()) replica.role = { is: "idle" };
   }
 
-  #storeEffects(): StoreEffects {
+  #storeEffects(changedBytesMax: number): StoreEffects {
     return {
       stages: () => this.#store!.stages,
       boot: () => this.#store!.superblock.boot,
@@ -222,6 +223,7 @@ export class MapLog implements StoreParticipant {
         return inline === null ? chunks.protect(key!, owner) : chunks.protectIfCached(key!, owner);
       },
       journal: (shard, record, done) => this.#journal(shard, record, done),
+      isTableFull: () => this.dirtyBytes > changedBytesMax,
       mayCheckpoint: () => !this.#store!.postponesCheckpoints,
       isLogShort: () => this.#store!.mapRecords.isWaitingForSpace,
       abandonQueued: (shard) => {

@@ -83,7 +83,7 @@ export class MapService {
     platform: Platform,
     calls: Calls,
     self: BrickNumber,
-    memory: Pick<MemoryParts, "mapTableBytes"> = memoryPartsDefault,
+    memory: Pick<MemoryParts, "mapTableBytes" | "changedRecordBytes"> = memoryPartsDefault,
   ) {
     this.#platform = platform;
     this.#calls = calls;

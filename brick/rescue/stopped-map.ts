@@ -269,6 +269,7 @@ const stoppedEffects: ReplicaEffects = {
   soon: refuse,
   wakeAfter: refuse,
   rejoin: refuse,
+  isTableFull: refuse,
   submit: refuse,
   lostFences: refuse,
   discardsFork: refuse,

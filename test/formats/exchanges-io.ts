@@ -128,9 +128,13 @@ export async function mapFetchReplies(): Promise<Buffer[]> {
   const record = { branch: 7, grain: 12, generation: 8, bytes };
   const replies: Buffer[] = [];
   const replica = {
-    ...{ self: 1, shard: 3, view: null, effects: { mayCheckpoint: () => true } },
+    ...{ self: 1, shard: 3, view: null },
+    effects: { mayCheckpoint: () => true, isTableFull: () => false },
     metadata: { promised: 4, commitOp: 5, overlays: [{ fromOp: 1, toOp: 5 }] },
-    table: { scan: () => ({ entries: [record], next: replies.length === 0 ? record : null }) },
+    table: {
+      scan: () => ({ entries: [record], next: replies.length === 0 ? record : null }),
+      get: () => ({ op: 5 }),
+    },
     pending: new Map([[entry.op, entry]]),
   } as never;
   const fetch: Fetch = async (_from, request) => {

@@ -48,6 +48,13 @@ export const forkMutants: readonly Mutant[] = [
       scenario: "two machines come back from a shutdown with the one that stopped first",
     },
     {
+      name: "fallback: a transfer waits for fences that are held back",
+      file: "brick/map/replica/transfer.ts",
+      text: "Math.max(metadata.commitOp, role.effectiveOp)",
+      instead: "metadata.commitOp",
+      scenario: unanswered,
+    },
+    {
       name: "fallback: a fence outdates it",
       file: "brick/map/replica/fallback.ts",
       text: 'kind === "fence" || ',

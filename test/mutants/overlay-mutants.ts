@@ -11,6 +11,13 @@ export const overlayMutants: readonly Mutant[] = [
       scenario: "a replica that leads a recovery merges all of its own large overlay",
     },
     {
+      name: "overlay merge: a half-merged table passes for the older one",
+      file: "brick/map/replica/recovery.ts",
+      text: "if (mergedOp !== undefined)",
+      instead: "if (false)",
+      scenario: "a merge that a power cut has ended is completed, and passes for no older table",
+    },
+    {
       name: "overlay merge: each step starts from the first key",
       file: "brick/map/replica/backup-replica.ts",
       text: "overlayIncarnation, role.mergedTo)",

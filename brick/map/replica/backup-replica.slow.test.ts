@@ -7,6 +7,8 @@ import {
   verify,
   writeAll,
 } from "../../../test/testing/map/map-cluster-writes.ts";
+import { KiB } from "../../sizes.ts";
+import { planMerge } from "./merge-plan.ts";
 import { isComplete } from "./replica.ts";
 import type { Replica } from "./replica-state.ts";
 
@@ -99,6 +101,78 @@ test("a replica that leads a recovery merges all of its own large overlay", asyn
   cluster.view({ primary: 1, members: [1], candidates: [2], transfer: true, chain });
   await writeAll(cluster, expected, 0, grainCount, 3000);
   cluster.crash(1);
+  assert.equal(await cluster.recover([2, 3], false), 2);
+  await verify(cluster, expected);
+});
+
+/** A small part of what the large overlay's records take. */
+const changedRecordBytes = 32 * KiB;
+
+/** Leaves brick 3 with a large overlay, and brick 2 with an old base table and little memory. */
+async function withTwoOutages(seed: number) {
+  const { cluster, expected } = await begin(seed);
+  cluster.world.network.filter = (_from, _to, message) => kindOf(message) !== "records";
+  replaceSecond(cluster);
+  await writeAll(cluster, expected, 10, grainCount, 2000);
+  cluster.memory = { ...cluster.memory, changedRecordBytes };
+  await cluster.start(2);
+  cluster.world.network.filter = null;
+  cluster.crash(1);
+  return { cluster, expected };
+}
+
+/** Returns a function that gives the most bytes of changed records that the table has held. */
+function watchMemory(t: TestContext, { table }: Replica): () => number {
+  let mostBytes = 0;
+  const put = table.put.bind(table);
+  t.mock.method(table, "put", (...record: Parameters<typeof put>) => {
+    put(...record);
+    mostBytes = Math.max(mostBytes, table.dirtyBytes);
+  });
+  return () => mostBytes;
+}
+
+test("a recovery merges an overlay that does not fit into memory", async (t) => {
+  const { cluster, expected } = await withTwoOutages(30);
+  const mostBytes = watchMemory(t, replicaOf(cluster, 2));
+  assert.equal(await cluster.recover([2, 3], false), 2);
+  assert.ok(mostBytes() < 2 * changedRecordBytes, `${mostBytes()} bytes`);
+  await verify(cluster, expected);
+});
+
+test("a replica that catches up on an idle shard saves its records as they come", async (t) => {
+  const { cluster, expected } = await withTwoOutages(31);
+  await cluster.start(4);
+  await cluster.recover([2, 3], false);
+  const { store } = cluster.nodes.get(4)!;
+  const checkpoints = t.mock.method(store, "checkpoint").mock;
+  cluster.view({ primary: 2, members: [2], candidates: [4], transfer: true });
+  await cluster.complete(4);
+  assert.ok(checkpoints.callCount() > 1, "only the end was saved");
+  cluster.view({ primary: 4, members: [4], chain: [] });
+  await verify(cluster, expected);
+});
+
+test("a merge that a power cut has ended is completed, and passes for no older table", async () => {
+  const { cluster, expected } = await withTwoOutages(32);
+  const { world, nodes, shard } = cluster;
+  const view = shard.view + 1;
+  const reportOf = async (brick: number) =>
+    (await world.complete(nodes.get(brick)!.map.report(0, view)))!;
+  const decision = planMerge(
+    [...shard.chain, shard],
+    [await reportOf(2), await reportOf(3)],
+    false,
+  );
+  assert.ok(decision.ok);
+  const { map, store } = nodes.get(2)!;
+  void map.mergeLogs(0, view, decision.plan);
+  await world.runUntil(() => store.counters.checkpoints >= 3);
+  cluster.crash(2);
+  await cluster.start(2);
+  const { length } = baseRecords(replicaOf(cluster, 2));
+  assert.ok(length > 20 && length < grainCount, "the merge is half done");
+  assert.equal(planMerge([], [await reportOf(2)], true).ok, false);
   assert.equal(await cluster.recover([2, 3], false), 2);
   await verify(cluster, expected);
 });

@@ -290,7 +290,13 @@ export function onRecords(replica: Replica, role: Backup, part: number, body: Bu
   // Until the view is accepted the base table may be reset, so ignore records. They are resent.
   if (!role.accepting) return;
   receiveRecords(replica, role.incoming, part, body);
+  saveIfFull(replica);
   wakeBackup(replica, role);
+}
+
+/** A catch-up changes the table without the log, whose commits would otherwise see to this. */
+function saveIfFull({ effects }: Replica): void {
+  if (effects.isTableFull() && effects.mayCheckpoint()) effects.checkpoint(() => {});
 }
 
 /** On a timer: requests `start` again, or merges the overlay once the base table is received. */
@@ -309,6 +315,7 @@ export function wakeBackup(replica: Replica, role: Backup): void {
   }
   role.mergedTo = mergeOverlay(replica, metadata.overlayIncarnation, role.mergedTo);
   if (role.mergedTo !== null) {
+    saveIfFull(replica);
     effects.wakeAfter(shard, 0);
     return;
   }

@@ -15,7 +15,7 @@ export interface ReplicaReport {
   /** The brick holds the entries from this op to `lastOp`. */
   readonly pendingFrom: number;
   readonly damaged: boolean;
-  /** Ops up to this one are known to have committed, but a hole in the brick's log lost them. */
+  /** Ops up to this one are known to have committed, but the brick's log lacks them. */
   readonly lostToOp?: number;
   readonly windows: WindowsImage;
   readonly starts: readonly ViewStart[];

@@ -11,7 +11,7 @@ import {
   entryBytesMax,
   entryHeadBytes,
 } from "../messages/entry.ts";
-import { decodeGrain, grainRecordBytesMax } from "../table/grain.ts";
+import { decodeGrain, type Grain, grainRecordBytesMax } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 import { applyEntry, mergeOverlay, mergeRecord } from "./apply-entry.ts";
 import {
@@ -23,7 +23,7 @@ import {
 import { completeAt, overlaysOf, saveMerge } from "./replica.ts";
 import { decodeRecords, encodeRecords } from "./replica-messages.ts";
 import type { Replica } from "./replica-state.ts";
-import { imageOf, windowsFrom } from "./windows.ts";
+import { DedupWindows, imageOf, windowsFrom } from "./windows.ts";
 
 /**
  * Recovers a shard that has no complete replica to lead it. The cluster leader asks all bricks of
@@ -160,8 +160,11 @@ export function answerFetch(replica: Replica, request: FetchRequest): Buffer[] |
 export type Fetch = (from: number, request: FetchRequest) => Promise<Buffer | null>;
 
 /**
- * Merges the plan's parts into this replica, or returns false if that is not possible now. The
- * merge is atomic: at every await, the replica holds either its old content or the merged log.
+ * Merges the plan's parts into this replica, or returns false if that is not possible now.
+ *
+ * Overlays can outgrow the memory, so they go into the base table range by range, with checkpoints
+ * in between. If the merge ends early, some records are newer than `baseOp`, as during a catch-up.
+ * Each has the committed content as of its own op, so any later merge or transfer completes it.
  */
 export async function mergeLogs(
   replica: Replica,
@@ -170,55 +173,35 @@ export async function mergeLogs(
   fetch: Fetch,
   store: (entry: Entry) => Promise<boolean>,
 ): Promise<boolean> {
-  const { metadata } = replica;
-  if (metadata.promised !== view || replica.view !== null) return false;
+  const { metadata, effects } = replica;
+  const isWanted = () =>
+    replica.metadata === metadata && metadata.promised === view && replica.view === null;
+  if (!isWanted()) return false;
   // Nothing to fetch, and what this replica reported is already durable: skip the checkpoint.
   if (isHeldAlready(replica, plan)) return true;
-  if (!replica.effects.mayCheckpoint()) return false;
   const windows = windowsFrom(plan.windows);
-  if (windows === null) return false;
-  // 1. Fetch everything before anything is changed.
-  const gathered: ({ records: ReturnType<typeof decodeRecords> } | { entries: Entry[] })[] = [];
-  for (const step of plan.steps) {
-    if (step.kind === "overlay") {
-      const records =
-        step.from === replica.self ? null : await fetchOverlay(replica, view, step, fetch);
-      if (step.from !== replica.self && records === null) return false;
-      gathered.push({ records });
-    } else {
-      const entries = await fetchEntries(replica, view, step, fetch);
-      if (entries === null) return false;
-      gathered.push({ entries });
-    }
-  }
-  // 2. Store the entries' inline chunks in the chunk store.
-  for (const got of gathered) {
-    if (!("entries" in got)) continue;
-    if (!(await Promise.all(got.entries.map(store))).every(Boolean)) return false;
-  }
-  if (replica.metadata !== metadata || metadata.promised !== view || replica.view !== null)
-    return false;
-  // 3. Apply what was fetched, in order. Entries after the last overlay table stay uncommitted.
+  if (!effects.mayCheckpoint() || windows === null) return false;
+  // 1. Apply the steps in order, up to the last overlay. All of that has committed.
   const lastOverlay = plan.steps.findLastIndex((step) => step.kind === "overlay");
-  const rest: Entry[] = [];
-  let baseOp = metadata.baseOp;
+  const mergedOp = plan.steps[lastOverlay]?.lastOp;
+  // No plan may go on from this table with a shorter history.
+  if (mergedOp !== undefined) metadata.lostToOp = Math.max(metadata.lostToOp ?? 0, mergedOp);
+  let rest: Entry[] = [];
   for (const [index, step] of plan.steps.entries()) {
-    const got = gathered[index]!;
-    if ("entries" in got) {
-      for (const entry of got.entries) {
-        if (index < lastOverlay || entry.op <= plan.windowsOp) {
-          applyEntry(replica, entry, "base");
-          baseOp = entry.op;
-        } else rest.push(entry);
-      }
-    } else if (step.kind === "overlay") {
-      if (got.records === null) mergeOwn(replica, step);
-      else {
-        for (const record of got.records) mergeRecord(replica, record, decodeGrain(record.bytes)!);
-      }
-      baseOp = step.lastOp;
+    if (step.kind === "overlay") {
+      if (!(await mergeRanges(replica, view, step, fetch, isWanted))) return false;
+      continue;
     }
+    const entries = await fetchEntries(replica, view, step, fetch);
+    if (entries === null || !(await Promise.all(entries.map(store))).every(Boolean)) return false;
+    if (!isWanted()) return false;
+    if (index < lastOverlay) applyToTable(replica, entries);
+    else rest = rest.concat(entries);
   }
+  // 2. Take the rest at once. Entries that the windows do not show yet stay uncommitted.
+  const committed = rest.filter(({ op }) => op <= plan.windowsOp);
+  applyToTable(replica, committed);
+  const baseOp = committed.at(-1)?.op ?? mergedOp ?? metadata.baseOp;
   metadata.windows = windows;
   metadata.starts = plan.starts;
   metadata.accepted = plan.accepted;
@@ -226,8 +209,8 @@ export async function mergeLogs(
   metadata.commitOp = baseOp;
   metadata.lastOp = plan.endOp;
   replica.pending.clear();
-  for (const entry of rest) replica.pending.set(entry.op, entry);
-  // 4. Make it durable by a checkpoint: this brick's log does not have these entries.
+  for (const entry of rest.slice(committed.length)) replica.pending.set(entry.op, entry);
+  // 3. Make it durable by a checkpoint: this brick's log does not have these entries.
   replica.undurable.clear();
   replica.acceptedDurable = plan.accepted;
   await new Promise<void>((durable) => saveMerge(replica, durable));
@@ -243,31 +226,61 @@ function isHeldAlready({ metadata }: Replica, plan: MergePlan): boolean {
   return isOwn && isWhole && reached.every((op, at) => op === held[at]);
 }
 
-function mergeOwn(replica: Replica, step: { firstOp: number; lastOp: number }): void {
-  const { firstOp, lastOp } = step;
-  const own = overlaysOf(replica.metadata);
-  const overlay = own.find(({ fromOp, toOp }) => fromOp === firstOp && toOp === lastOp);
-  assert(overlay !== undefined, "an overlay to merge is missing");
-  let after: GrainKey | null = null;
-  do after = mergeOverlay(replica, overlay.incarnation, after);
-  while (after !== null);
+/** Applies entries to the base table alone. The windows must stay those of `commitOp`. */
+function applyToTable(replica: Replica, entries: readonly Entry[]): void {
+  const { metadata } = replica;
+  const { windows } = metadata;
+  metadata.windows = new DedupWindows();
+  for (const entry of entries) applyEntry(replica, entry, "base");
+  metadata.windows = windows;
 }
 
-async function fetchOverlay(replica: Replica, view: number, step: MergeStep, fetch: Fetch) {
-  const records: NonNullable<ReturnType<typeof decodeRecords>> = [];
+/** Lays an overlay over the base table, one range of keys at a time. False if it ends early. */
+async function mergeRanges(
+  replica: Replica,
+  view: number,
+  { from, firstOp, lastOp }: MergeStep,
+  fetch: Fetch,
+  isWanted: () => boolean,
+): Promise<boolean> {
+  const { shard, self, metadata, effects } = replica;
+  const own = overlaysOf(metadata).find(
+    ({ fromOp, toOp }) => fromOp === firstOp && toOp === lastOp,
+  );
   let after: GrainKey | null = null;
-  for (;;) {
-    const { firstOp, lastOp } = step;
-    const what = { kind: "overlay" as const, after };
-    const page = await fetch(step.from, { shard: replica.shard, view, firstOp, lastOp, what });
-    const part = page === null || page.length < 1 ? null : decodeRecords(page, 1);
-    if (part === null || part.some(({ bytes }) => decodeGrain(bytes) === null)) return null;
-    records.push(...part);
-    if (page![0] === 1) return records;
-    const last = part.at(-1);
-    if (last === undefined) return null;
-    after = { branch: last.branch, grain: last.grain, generation: last.generation };
+  do {
+    if (from === self) {
+      assert(own !== undefined, "an overlay to merge is missing");
+      after = mergeOverlay(replica, own.incarnation, after);
+      await new Promise<void>(effects.soon);
+    } else {
+      const what = { kind: "overlay", after } as const;
+      const range = decodeRange(await fetch(from, { shard, view, firstOp, lastOp, what }));
+      if (range === null || !isWanted()) return false;
+      for (const { key, value } of range.records) mergeRecord(replica, key, value);
+      after = range.next;
+    }
+    if (effects.isTableFull()) {
+      if (!effects.mayCheckpoint()) return false;
+      await new Promise<void>(effects.checkpoint);
+    }
+    if (!isWanted()) return false;
+  } while (after !== null);
+  return true;
+}
+
+/** The records in a page of an overlay, and the key to resume after. Null if it is not valid. */
+function decodeRange(page: Buffer | null) {
+  const parts = page === null || page.length < 1 ? null : decodeRecords(page, 1);
+  if (parts === null) return null;
+  const records: { key: GrainKey; value: Grain }[] = [];
+  for (const { bytes, ...key } of parts) {
+    const value = decodeGrain(bytes);
+    if (value === null) return null;
+    records.push({ key, value });
   }
+  if (page![0] === 1) return { records, next: null };
+  return records.length === 0 ? null : { records, next: records.at(-1)!.key };
 }
 
 async function fetchEntries(

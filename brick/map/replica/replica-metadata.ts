@@ -41,7 +41,10 @@ export interface ReplicaMetadata {
    * not lead and its recovery reports are not trusted.
    */
   damaged: boolean;
-  /** Set while `damaged`: the highest op known to have committed, but lost in a hole in the log. */
+  /**
+   * The highest op that has committed although this log lacks it. It was lost in a hole, or an
+   * unfinished recovery has merged a part of it into the base table.
+   */
   lostToOp?: number;
   commitOp: number;
   /** The end of the log. Entries with higher ops are ignored. */

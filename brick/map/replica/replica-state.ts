@@ -97,6 +97,8 @@ export interface ReplicaEffects {
   send(to: BrickNumber, parts: readonly Buffer[]): void;
   /** Makes the tables and the metadata durable, then calls back. */
   checkpoint(durable: () => void): void;
+  /** Whether the tables' changes have filled their memory, so that a checkpoint is due. */
+  isTableFull(): boolean;
   /** False while a checkpoint would have to wait for space. */
   mayCheckpoint(): boolean;
   /** Runs the action at the end of the current event loop tick. */

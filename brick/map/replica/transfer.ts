@@ -40,8 +40,9 @@ export function sendNextPart(replica: Replica, peer: PeerReplica): void {
   const { role, metadata } = replica;
   if (transfer === null || transfer.done || replica.view?.transfer !== true) return;
   // The receiver may lack entries that this primary inherited from an older view. Wait until they
-  // have committed here, or the table scan would miss them.
-  if (role.is !== "primary" || metadata.commitOp < role.startOp) return;
+  // have committed here, or the table scan would miss them. Those that a fallback holds back come
+  // as entries.
+  if (role.is !== "primary" || Math.max(metadata.commitOp, role.effectiveOp) < role.startOp) return;
   // Until the peer has acknowledged, the handshake may be repeated, and the transfer with it.
   if (!peer.acked) return;
   if (isStandInOnly(replica, role, peer)) return;

@@ -110,8 +110,11 @@ test("a write that was never answered stays as it was read, whichever machine ha
     await restartOnly(cluster, first);
     const read = await cluster.disk.readText(first, 1);
     assert.equal(read, isRead ? "unanswered" : "old");
-    if (isRead) await assertWaits(cluster, second);
-    else await assertServes(cluster, second);
+    if (isRead) {
+      await assertWaits(cluster, second);
+      // The shard must become whole again, although its fences still wait for their commit.
+      await cluster.bringBack(first);
+    } else await assertServes(cluster, second);
   }
 });
 

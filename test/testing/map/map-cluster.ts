@@ -31,6 +31,7 @@ import {
 } from "../../../brick/map/replica/replica-messages.ts";
 import type { Replica } from "../../../brick/map/replica/replica-state.ts";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
+import { memoryPartsDefault } from "../../../brick/memory/memory-budget.ts";
 import type { Message, Platform } from "../../../brick/platform/platform.ts";
 import { Calls } from "../../../brick/rpc/calls.ts";
 import type { MessageKind } from "../../../brick/rpc/message.ts";
@@ -68,6 +69,8 @@ export class MapCluster {
   journals: ClusterState["journals"] = {};
   flattenings: NonNullable<ClusterState["flattenings"]> = [];
   branchNext = 2;
+  /** For the bricks that start from now on. */
+  memory = memoryPartsDefault;
   /** The branch (one line of a volume's history) to which the test's requests are addressed. */
   branch = branch;
   epoch = 0;
@@ -87,7 +90,7 @@ export class MapCluster {
     platform.network.setPeers(peersTo(gatewayBrick));
     const opened = (async () => {
       const calls = new Calls(platform);
-      const map = new MapService(platform, calls, brick);
+      const map = new MapService(platform, calls, brick, this.memory);
       const identity = { clusterId, brick, uuid: String(brick).padStart(32, "0") };
       const store = await Store.open(platform, {
         capacityBytes: 256 * MiB,
