@@ -71,6 +71,7 @@ export const dialGroups = [
   "projects",
   "handover",
   "blackout",
+  "quorum",
 ] as const;
 export type DialGroup = (typeof dialGroups)[number];
 

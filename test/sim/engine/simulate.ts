@@ -21,6 +21,7 @@ import {
   quickened,
 } from "./fault-dials.ts";
 import { type FaultCounts, FaultInjector } from "./fault-plan.ts";
+import { ForcedQuorum } from "./forced-quorum.ts";
 import { type GcReport, GcWatch } from "./gc-watch.ts";
 import { Histories } from "./histories.ts";
 import { ListedCopies } from "./listed-copies.ts";
@@ -88,6 +89,7 @@ export interface SimulationReport {
     TurnoverCounts &
     OlderCopies["counts"] &
     Blackouts["counts"] &
+    ForcedQuorum["counts"] &
     OccupancyCounts;
   readonly partitions: Readonly<Record<PartitionKind, number>>;
   readonly partitionShapes: ReadonlySet<string>;
@@ -170,6 +172,7 @@ class Run {
   readonly #olderCopies: OlderCopies;
   readonly #blackouts: Blackouts;
   readonly #occupancy: Occupancy;
+  readonly #quorum: ForcedQuorum;
   readonly #morePrng: Prng;
   readonly #sceneFaults: ClientCounts["faults"] = {};
   readonly #gc: GcWatch | null;
@@ -248,6 +251,7 @@ class Run {
     this.#occupancy = new Occupancy(scene, () => this.#counts().faults.no_space ?? 0);
     this.#codes = coldAfterMs === null ? null : new CodeChanges(scene, isHarmed);
     this.#tenant = hasTenant(options) ? new Tenant(scene) : null;
+    this.#quorum = new ForcedQuorum(this.#cluster, options);
     const atlas = new FaultAtlas(this.#cluster);
     this.#turnover = new Turnover(scene, this.#dials, atlas, volumeName);
     this.#blackouts = new Blackouts(scene, { atlas, convergence: this.#convergence, isHarmed });
@@ -318,8 +322,8 @@ class Run {
         (this.#tenant && (await this.#tenant.check())) ??
         (await this.#occupancy.check()) ??
         this.#violation;
-      if (found !== null || this.#gc === null) return found;
-      await this.#gc.end();
+      if (found !== null) return found;
+      await (this.#gc === null ? this.#quorum.run() : this.#gc.end());
       return this.#violation;
     } catch (error) {
       const found = error instanceof Error ? (error.stack ?? error.message) : error;
@@ -374,6 +378,7 @@ class Run {
         ...this.#olderCopies.counts,
         ...this.#blackouts.counts,
         ...this.#occupancy.counts,
+        ...this.#quorum.counts,
       },
       partitions: this.#misfortune.partitions.counts,
       partitionShapes: this.#misfortune.partitions.shapes,
