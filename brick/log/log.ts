@@ -270,7 +270,7 @@ export class Log {
     for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
-  /** Writes and flushes a batch. A failed flush stops the brick and is never retried. */
+  /** Writes and flushes a batch. Without space it waits, and any other failure stops the brick. */
   async #write(written: readonly LogRecord[]): Promise<RecordLocation[]> {
     const segment = this.#segments.table.current;
     const { brick, boot, salt } = this.#identity;
@@ -288,7 +288,7 @@ export class Log {
     // Records still queued also wait for this batch, so their queue time is not sampled.
     this.#queuedSinceMs = 0;
     const startMs = this.#platform.clock.nowMs();
-    await this.#files.with(segment.number, async (file) => {
+    await this.#files.change(segment.number, async (file) => {
       await file.write(offsetBytes, batch.buffers);
       await file.sync();
     });

@@ -1,5 +1,11 @@
 import { assert } from "../assert.ts";
-import { type Disk, DiskError, type DiskFile } from "../platform/platform.ts";
+import {
+  type Disk,
+  DiskError,
+  type DiskFile,
+  isNoSpace,
+  type WithSpace,
+} from "../platform/platform.ts";
 import { KiB } from "../sizes.ts";
 
 export const logFolder = "log";
@@ -52,6 +58,8 @@ interface UseOptions {
  * use the cache meanwhile.
  */
 export class SegmentFiles {
+  /** Once the store runs, `change` waits for space by this. */
+  withSpace: WithSpace = (change) => change();
   readonly #disk: Disk;
   readonly #open = new Map<number, OpenFile>();
   /** Goes round `#open`, so that each choice of a file to close compares other files. */
@@ -59,6 +67,8 @@ export class SegmentFiles {
   /** For each segment that is being written, whether that uses direct I/O. */
   readonly #writing = new Map<number, boolean>();
   readonly #withSlots = new Set<number>();
+  /** How often each segment's file has found no space. */
+  readonly #refusals = new Map<number, number>();
   #useCount = 0;
   #readCount = 0;
 
@@ -123,7 +133,7 @@ export class SegmentFiles {
       const open = this.#open.get(handleOf(segment, uncached));
       if (open !== undefined) this.#close(open);
     }
-    await this.with(segment, (file) => file.sync(), { create: true });
+    await this.change(segment, (file) => file.sync(), { create: true });
     await this.#disk.syncFolder(logFolder);
     return true;
   }
@@ -158,10 +168,31 @@ export class SegmentFiles {
     open.users += 1;
     try {
       return await action(open.opened ?? (await open.file));
+    } catch (error) {
+      if (isNoSpace(error)) this.#refusals.set(segment, (this.#refusals.get(segment) ?? 0) + 1);
+      throw error;
     } finally {
       open.users -= 1;
       if (open.isClosing) closeIfUnused(open);
     }
+  }
+
+  /**
+   * Like `with`, for writes and their flush, which are repeated until they find space. Linux tells
+   * only one flush of the pages that it has dropped, so another user's failure counts too.
+   */
+  change(
+    segment: number,
+    action: (file: DiskFile) => Promise<void>,
+    options?: UseOptions,
+  ): Promise<void> {
+    return this.withSpace(async () => {
+      let before: number | undefined;
+      do {
+        before = this.#refusals.get(segment);
+        await this.with(segment, action, options);
+      } while (before !== this.#refusals.get(segment));
+    });
   }
 
   /** Whether a read of this length from this segment uses direct I/O, and so waits for the disk. */

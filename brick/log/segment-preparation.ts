@@ -1,6 +1,13 @@
 import { zeroBlockBytes, zeros } from "../memory/zero-block.ts";
 import { pauseFor } from "../platform/pause.ts";
-import { DiskError, type DiskFile, isNoSpace, type Platform } from "../platform/platform.ts";
+import {
+  DiskError,
+  type DiskFile,
+  isNoSpace,
+  type NoSpaceError,
+  type Platform,
+} from "../platform/platform.ts";
+import type { Shortage } from "../platform/shortages.ts";
 import { MiB } from "../sizes.ts";
 import type { Segment } from "./segment.ts";
 import { logFolder, type SegmentFiles } from "./segment-files.ts";
@@ -25,6 +32,12 @@ const quietMs = 20;
 const retryMs = 1000;
 /** Hysteresis: a full disk must regain this share more than the minimum free space to recover. */
 export const spaceAboveFloorShare = 1 / 4;
+/** The inodes that the log leaves to the index and to Raft. */
+const floorFiles = 32;
+/** Quotas are checked each time that the log has grown by this share of the minimum free space. */
+const uncheckedShare = 1 / 4;
+/** Besides the log's, up to so many segments are allocated and not written yet. */
+const aheadSlotSegmentsMax = 3;
 
 /** Records needed for failover may use a little of the disk's minimum free space. */
 const belowFloor = { floorBytes: 0, stepBytes: zeroBlockBytes };
@@ -37,14 +50,21 @@ export interface PreparationEvents {
 }
 
 /**
- * Prepares space ahead of the log, so that no commit has to wait for the file system or meet a full
- * disk. Space is reserved with fallocate where possible, and otherwise written with zeros.
+ * Prepares space ahead of the log, so that commits need not wait for the file system, and rarely
+ * meet a full disk. Space is reserved with fallocate where possible, and otherwise written with
+ * zeros.
  */
 export class SegmentPreparation {
   readonly #platform: Platform;
   readonly #files: SegmentFiles;
   readonly table: SegmentTable;
-  readonly #limits: { readonly capacityBytes: number; readonly diskFloorBytes: number };
+  /** The free space that the log leaves. It includes what the file system fails to reserve. */
+  readonly floorBytes: number;
+  /** What has run out, while the file system has no space for more of the log. */
+  shortage: Shortage | null = null;
+  /** The full file system has refused a write even into prepared space. */
+  isRefusing = false;
+  readonly #aheadBytesMax: number;
   readonly #events: PreparationEvents;
   readonly #zeroFill: ZeroFill;
   #writtenThisBootBytes = 0;
@@ -58,7 +78,10 @@ export class SegmentPreparation {
   #step: Promise<void> = Promise.resolve();
   /** True if fallocate worked last time, so there is no need to write zeros. */
   #canReserve = false;
-  #isDiskFull = false;
+  /** How many refused writes have not succeeded yet. */
+  #refusedCount = 0;
+  /** How much the log may grow before quotas are checked again. */
+  #checkedBytes = 0;
   #hasRetryTimer = false;
   #isStopped = false;
 
@@ -72,7 +95,11 @@ export class SegmentPreparation {
     this.#platform = platform;
     this.#files = files;
     this.table = table;
-    this.#limits = limits;
+    const { segmentBytes } = table;
+    const share = limits.capacityBytes * aheadCapacityShare;
+    this.#aheadBytesMax = Math.min(share, aheadSegmentsMax * segmentBytes);
+    const unwrittenBytes = this.#aheadBytesMax + aheadSlotSegmentsMax * segmentBytes;
+    this.floorBytes = limits.diskFloorBytes + (platform.disk.reservesNothing ? unwrittenBytes : 0);
     this.#events = events;
     const ahead = () => [table.current, ...table.ready];
     const wantedBytes = () => this.#wantedAheadBytes();
@@ -81,7 +108,7 @@ export class SegmentPreparation {
 
   /** The file system has no space for more of the log. */
   get isDiskFull(): boolean {
-    return this.#isDiskFull;
+    return this.shortage !== null;
   }
 
   /** The offset up to which the segment may be written now. */
@@ -97,9 +124,19 @@ export class SegmentPreparation {
 
   /** Records the file system's free space, which other programs also consume. */
   noteFreeSpace(freeBytes: number): void {
-    if (!this.#isDiskFull && freeBytes < this.#limits.diskFloorBytes) {
-      this.#noteDiskFull(`${freeBytes} bytes are left of the file system`);
+    if (!this.isDiskFull && freeBytes < this.floorBytes) {
+      this.#noteDiskFull(tooLittle(freeBytes));
     }
+  }
+
+  /** The disk counts as full at least until the returned function says that the write is done. */
+  noteRefusedWrite(error: NoSpaceError): () => void {
+    this.isRefusing = true;
+    this.#refusedCount += 1;
+    this.#noteDiskFull(error);
+    return () => {
+      this.#refusedCount -= 1;
+    };
   }
 
   async stop(): Promise<void> {
@@ -111,7 +148,7 @@ export class SegmentPreparation {
   /** Starts preparing space in the background, if it is needed. */
   prepare(): void {
     if (this.#isPreparing || this.#isStopped) return;
-    if (this.#isDiskFull) {
+    if (this.isDiskFull) {
       this.#takePrepared();
       return;
     }
@@ -137,7 +174,7 @@ export class SegmentPreparation {
       if (!isNoSpace(error) || this.#files.hasSlots(segment.number)) throw error;
       segment.state = "closed";
       table.release(segment);
-      this.#noteDiskFull((error as DiskError).message);
+      this.#noteDiskFull(error);
       return;
     }
     await this.#zeroFill.forget(segment);
@@ -165,7 +202,7 @@ export class SegmentPreparation {
     try {
       await this.#prepareForControl();
       for (;;) {
-        const segment = this.#isStopped || this.#isDiskFull ? null : this.#segmentToPrepare();
+        const segment = this.#isStopped || this.isDiskFull ? null : this.#segmentToPrepare();
         if (segment === null || this.#isWaitingForQuiet()) return;
         const begunMs = clock.nowMs();
         await this.#prepareStep(segment);
@@ -177,8 +214,7 @@ export class SegmentPreparation {
         if (isAmple) await pauseFor(clock, restMs);
       }
     } catch (error) {
-      if (!isNoSpace(error)) this.#platform.crash(error);
-      this.#noteDiskFull((error as DiskError).message);
+      this.#noteDiskFull(isNoSpace(error) ? error : this.#platform.crash(error));
     } finally {
       this.#isPreparing = false;
       // Always report a change: a recycled segment becomes ready without any event of its own.
@@ -187,21 +223,26 @@ export class SegmentPreparation {
     }
   }
 
-  #noteDiskFull(why: string): void {
-    if (!this.#isDiskFull)
+  #noteDiskFull(error: NoSpaceError): void {
+    if (!this.isDiskFull)
       this.#platform.log(
-        `log: the file system has no space for more of it, writes wait (${why})`,
+        `log: the file system has no space for more of it, writes wait (${error.message})`,
         "warn",
       );
-    this.#isDiskFull = true;
+    this.shortage = error.code;
+    this.#checkedBytes = 0;
     this.#takePrepared();
     this.#events.changed();
+    this.#retryLater();
+  }
+
+  #retryLater(): void {
     if (this.#hasRetryTimer) return;
     this.#hasRetryTimer = true;
     this.#platform.clock.after(retryMs, () => {
       this.#hasRetryTimer = false;
       if (this.#isStopped) return;
-      if (this.#isPreparing) this.#noteDiskFull("the last step is still in progress");
+      if (this.#isPreparing || this.#refusedCount > 0) this.#retryLater();
       else {
         this.#isPreparing = true;
         this.#preparing = this.#retry();
@@ -225,17 +266,18 @@ export class SegmentPreparation {
     try {
       await this.#prepareForControl();
       const freeBytes = await this.#platform.disk.freeBytes();
-      if (freeBytes < this.#limits.diskFloorBytes * (1 + spaceAboveFloorShare)) {
-        throw new DiskError("ENOSPC", `${freeBytes} bytes are left of the file system`);
-      }
+      const wantedBytes = this.floorBytes * (1 + spaceAboveFloorShare);
+      if (freeBytes < wantedBytes) throw tooLittle(freeBytes);
+      await this.#checkLimits(wantedBytes + Math.min(reserveStepBytes, this.table.segmentBytes));
       const segment = this.#isStopped ? null : this.#segmentToPrepare();
       if (segment !== null) await this.#prepareStep(segment);
-      this.#isDiskFull = false;
+      if (this.#refusedCount > 0) return this.#retryLater();
+      this.shortage = null;
+      this.isRefusing = false;
       this.#events.diskHasSpace();
       this.#platform.log("log: there is space again", "info");
     } catch (error) {
-      if (!isNoSpace(error)) this.#platform.crash(error);
-      this.#noteDiskFull((error as DiskError).message);
+      this.#noteDiskFull(isNoSpace(error) ? error : this.#platform.crash(error));
     } finally {
       this.#isPreparing = false;
       this.prepare();
@@ -286,8 +328,13 @@ export class SegmentPreparation {
     const { segmentBytes } = this.table;
     const written = this.#writtenThisBootBytes;
     if (written < aheadBytesMin / 4) return Math.min(aheadBytesMin, segmentBytes);
-    const share = this.#limits.capacityBytes * aheadCapacityShare;
-    return Math.max(segmentBytes, Math.min(written, share, aheadSegmentsMax * segmentBytes));
+    return Math.max(segmentBytes, Math.min(written, this.#aheadBytesMax));
+  }
+
+  /** The free bytes show neither a quota nor the inodes, and the index needs some of those too. */
+  async #checkLimits(bytes: number): Promise<void> {
+    await this.#platform.disk.checkLimits?.({ bytes, files: floorFiles });
+    this.#checkedBytes = this.floorBytes * uncheckedShare;
   }
 
   #prepareStep(segment: Segment, limits?: typeof belowFloor): Promise<void> {
@@ -298,7 +345,7 @@ export class SegmentPreparation {
   async #extend(
     segment: Segment,
     { floorBytes, stepBytes } = {
-      floorBytes: this.#limits.diskFloorBytes,
+      floorBytes: this.floorBytes,
       stepBytes: reserveStepBytes,
     },
   ): Promise<void> {
@@ -309,10 +356,12 @@ export class SegmentPreparation {
     if (leftBytes < Math.min(zeroBlockBytes, bytesMax)) {
       throw new DiskError("ENOSPC", "the file system is at its floor");
     }
+    const lengthBytes = leftBytes < bytesMax ? zeroBlockBytes : bytesMax;
+    if (floorBytes > 0 && lengthBytes > this.#checkedBytes)
+      await this.#checkLimits(floorBytes + lengthBytes);
     const make = async (file: DiskFile) => {
       if (segment.wipe) await file.truncate(0);
       segment.wipe = false;
-      const lengthBytes = leftBytes < bytesMax ? zeroBlockBytes : bytesMax;
       this.#canReserve = await reserve(file, from, lengthBytes);
       const madeBytes = this.#canReserve ? lengthBytes : Math.min(zeroBlockBytes, bytesMax);
       if (!this.#canReserve) await file.write(from, [zeros.subarray(0, madeBytes)]);
@@ -324,9 +373,14 @@ export class SegmentPreparation {
       await disk.syncFolder(logFolder);
       if (segment.number === 1) await disk.syncFolder("");
     }
-    if (this.#canReserve) this.#zeroFill.noteReserved(segment);
+    this.#checkedBytes -= madeBytes;
+    if (this.#canReserve && !disk.reservesNothing) this.#zeroFill.noteReserved(segment);
     segment.preparedBytes = from + madeBytes;
   }
+}
+
+function tooLittle(freeBytes: number): NoSpaceError {
+  return new DiskError("ENOSPC", `${freeBytes} bytes are left of the file system`) as NoSpaceError;
 }
 
 /** Extends the file with fallocate, all or nothing. If false, the caller writes zeros instead. */

@@ -1,5 +1,6 @@
 import { assert } from "../assert.ts";
-import type { Platform } from "../platform/platform.ts";
+import type { NoSpaceError, Platform } from "../platform/platform.ts";
+import type { Shortage } from "../platform/shortages.ts";
 import { MiB } from "../sizes.ts";
 import {
   batchAlignBytes,
@@ -66,6 +67,21 @@ export class Segments {
   /** The file system has no space for more of the log. */
   get isDiskFull(): boolean {
     return this.#preparation.isDiskFull;
+  }
+
+  /** What has run out, while the disk is full. */
+  get shortage(): Shortage | null {
+    return this.#preparation.shortage;
+  }
+
+  /** The full file system has refused a write even into prepared space. */
+  get isRefusing(): boolean {
+    return this.#preparation.isRefusing;
+  }
+
+  /** The free space that the log leaves in the file system. */
+  get floorBytes(): number {
+    return this.#preparation.floorBytes;
   }
 
   /** True while a mandatory record (one that cannot be refused) is waiting for space. */
@@ -138,6 +154,11 @@ export class Segments {
   /** Records the file system's free space, which other programs also consume. */
   noteFreeSpace(freeBytes: number): void {
     this.#preparation.noteFreeSpace(freeBytes);
+  }
+
+  /** The disk counts as full at least until the returned function says that the write is done. */
+  noteRefusedWrite(error: NoSpaceError): () => void {
+    return this.#preparation.noteRefusedWrite(error);
   }
 
   /** Call at shutdown: from now on, records are refused instead of waiting for space. */

@@ -34,6 +34,8 @@ export interface LogSpace {
   readonly table: SegmentTable;
   /** True if the file system is full, so that only preallocated space can be used. */
   readonly isDiskFull: boolean;
+  /** True if even that is not certain. What little there is goes to trims and failovers. */
+  readonly isRefusing: boolean;
   /** The offset up to which a segment may be written now. */
   writableBytes(segment: Segment): number;
 }
@@ -73,7 +75,8 @@ export function unwrittenBytes({ table, isDiskFull }: LogSpace): number {
 
 /** The bytes still available to records of this priority class (`claim`). */
 export function claimableBytes(space: LogSpace, claim: Claim): number {
-  const { table, isDiskFull } = space;
+  const { table, isDiskFull, isRefusing } = space;
+  if (isRefusing && (claim === "ordinary" || claim === "cleaning")) return -2 * table.segmentBytes;
   if (claim === "ordinary") {
     const keptCount = table.countMax < twoKeptSegmentsMin ? 1 : 2;
     return unwrittenBytes(space) - keptCount * table.segmentBytes;

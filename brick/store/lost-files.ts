@@ -178,7 +178,7 @@ export class LostFiles {
     if (segment.state !== "slots" || !Number.isFinite(lostFromBytes)) return;
     const fromBytes = lostFromBytes - (lostFromBytes % slotBytes);
     await files.createIfLost(segment.number);
-    await files.with(segment.number, async (file) => {
+    await files.change(segment.number, async (file) => {
       // The file may have lost more since its chunks were marked. The next look notices that.
       if ((await file.sizeBytes()) < lostFromBytes)
         throw new DiskError("EIO", `the file of segment ${segment.number} was cut short again`);

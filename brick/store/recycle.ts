@@ -51,7 +51,7 @@ export async function recycleSegments(
     assert(segment.state === "closed", "a segment in use must not be overwritten");
     assert(segment.liveBytes === 0, "live chunks must not be overwritten");
     const isEmpty = await files.createIfLost(segment.number);
-    await files.with(segment.number, async (file) => {
+    await files.change(segment.number, async (file) => {
       if (!isEmpty) await file.write(0, [Buffer.alloc(batchAlignBytes)]);
       await file.sync();
       // A segment closed on a full disk, or at a torn tail, has a shorter file. Only the existing
@@ -60,10 +60,11 @@ export async function recycleSegments(
       segment.preparedBytes = sizeBytes - (sizeBytes % batchAlignBytes);
     });
     // 4. A file of slots gets its name back, or a replay would not look for batches in it.
-    await files.setKind(segment.number, false);
+    await files.withSpace(() => files.setKind(segment.number, false));
     // 5. Give surplus space back to the file system.
-    if (segments.table.preparedFreeBytes >= keptFreeBytesMax) {
-      await files.with(segment.number, async (file) => {
+    const keptBytes = segments.isRefusing ? segments.table.segmentBytes : keptFreeBytesMax;
+    if (segments.table.preparedFreeBytes >= keptBytes) {
+      await files.change(segment.number, async (file) => {
         await file.truncate(0);
         await file.sync();
       });

@@ -7,7 +7,8 @@ import { Segments } from "../log/segments.ts";
 import { memoryPartsDefault } from "../memory/memory-budget.ts";
 import type { LatencyHistogram } from "../metrics/latency-histogram.ts";
 import type { StageTimes } from "../metrics/stage-times.ts";
-import { indexDiskOf, isNoSpace, type Kv, type Platform } from "../platform/platform.ts";
+import { indexDiskOf, type Kv, type Platform } from "../platform/platform.ts";
+import type { Shortage } from "../platform/shortages.ts";
 import { Checkpoints, type LastCheckpoint } from "./checkpoints.ts";
 import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
@@ -23,6 +24,7 @@ import { SlotWriter } from "./slots/slot-writer.ts";
 import { IndexSpace, indexFloors } from "./space/index-space.ts";
 import { type StoreSpace, segmentBytesFor } from "./space/space.ts";
 import { SpaceGauge } from "./space/space-gauge.ts";
+import { spaceWaits } from "./space/space-waits.ts";
 import { SpaceWatch } from "./space/space-watch.ts";
 import { StartupReserve } from "./space/startup-reserve.ts";
 import { Throttle } from "./space/throttle.ts";
@@ -92,7 +94,6 @@ export class Store {
   readonly damagedAtOpen: readonly Buffer[];
   readonly counters = new StoreCounters();
   readonly #platform: Platform;
-  readonly #diskFloorBytes: number;
   readonly #copies: SuperblockCopies;
   readonly #segments: Segments;
   readonly #files: SegmentFiles;
@@ -115,7 +116,9 @@ export class Store {
     const startupReserve = await StartupReserve.open(platform);
     await startupReserve.waitForSpace();
     // 1. Make a new boot number durable before anything else happens.
-    const { superblock, copies } = await beginBoot(platform, options.identity, segmentBytes);
+    const { superblock, copies } = await startupReserve.retryStep(() =>
+      beginBoot(platform, options.identity, segmentBytes),
+    );
     const identity = logIdentity(superblock);
     const files = new SegmentFiles(platform.disk);
     const segments = new Segments(platform, files, {
@@ -128,7 +131,7 @@ export class Store {
     const indexDisk = indexDiskOf(platform.disk);
     const kv = new FatalKv(
       platform,
-      await startupReserve.openIndex(() => indexDisk.openKv("index")),
+      await startupReserve.retryStep(() => indexDisk.openKv("index"), indexDisk),
     );
     const { checkpoint, checkpointNumber, rows } = readCheckpoint(kv);
     await platform.disk.syncFolder("");
@@ -192,7 +195,7 @@ export class Store {
     // A brick on a full disk must report it from the start.
     const freeBytes = await platform.disk.freeBytes();
     segments.noteFreeSpace(freeBytes);
-    store.gauge.capacity.noteSpareSpace(freeBytes - store.#diskFloorBytes);
+    store.gauge.capacity.noteSpareSpace(freeBytes - segments.floorBytes);
     const indexFreeBytes = indexDisk === platform.disk ? freeBytes : await indexDisk.freeBytes();
     store.#indexSpace.noteFreeSpace(indexFreeBytes);
     return store;
@@ -206,7 +209,6 @@ export class Store {
     const { segmentBytes } = superblock;
     const identity = logIdentity(superblock);
     this.#platform = platform;
-    this.#diskFloorBytes = options.diskFloorBytes ?? diskFloorBytesDefault;
     this.superblock = superblock;
     this.kv = kv;
     this.damage = opened.damage;
@@ -219,7 +221,11 @@ export class Store {
     this.#log = log;
     this.#index = index;
     this.#startupReserve = opened.startupReserve;
-    this.#indexSpace = new IndexSpace(platform, kv, indexFloors(this.#diskFloorBytes), () => {
+    const changed = () => this.spaceWatch?.checkGauge();
+    files.withSpace = spaceWaits({ ...opened, clock, changed });
+    copies.withSpace = files.withSpace;
+    const floors = indexFloors(options.diskFloorBytes ?? diskFloorBytesDefault);
+    this.#indexSpace = new IndexSpace(platform, kv, floors, () => {
       if (!this.#closed) this.#checkpoints.beginPostponed();
     });
     const indexSpace = this.#indexSpace;
@@ -336,10 +342,7 @@ export class Store {
   /** Records in the background whether the next start must search for missing chunks. */
   setUnhealedDamage(hasUnhealedDamage: boolean): void {
     if (hasUnhealedDamage === this.superblock.hasUnhealedDamage) return;
-    this.changeSuperblock({ hasUnhealedDamage }).catch((error: unknown) => {
-      // Without space, the next write of the superblock carries the change.
-      if (!isNoSpace(error)) this.#platform.crash(error);
-    });
+    this.changeSuperblock({ hasUnhealedDamage }).catch((error) => this.#platform.crash(error));
   }
 
   /** Resolves when the change is durable in both copies. Rejects with DiskError. */
@@ -366,6 +369,11 @@ export class Store {
     return this.gauge.isFileSystemFull();
   }
 
+  /** What has run out, while the file system is full. */
+  get shortage(): Shortage | null {
+    return this.#segments.shortage ?? this.#indexSpace.shortage;
+  }
+
   /** Checkpoints are postponed for lack of space, so work that needs one must wait. */
   get postponesCheckpoints(): boolean {
     return this.#indexSpace.isOutOfSpace;
@@ -379,7 +387,6 @@ export class Store {
       segments: this.#segments,
       indexSpace: this.#indexSpace,
       startupReserve: this.#startupReserve,
-      diskFloorBytes: this.#diskFloorBytes,
       gauge: this.gauge,
       changed,
     });

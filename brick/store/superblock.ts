@@ -1,7 +1,7 @@
 import { assert } from "../assert.ts";
 import { crc32 } from "../crc32.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
-import { type Disk, DiskError, type DiskFile } from "../platform/platform.ts";
+import { type Disk, DiskError, type DiskFile, type WithSpace } from "../platform/platform.ts";
 import { type Lineage, lineageStartsMax } from "./lineage.ts";
 
 /**
@@ -134,6 +134,8 @@ function versionOf(bytes: Buffer): number {
 
 /** Reads and writes the two copies of the superblock. */
 export class SuperblockCopies {
+  /** Once the store runs, writes wait for space by this. */
+  withSpace: WithSpace = (change) => change();
   readonly #disk: Disk;
   /** Write count of each copy; 0 if missing or damaged. */
   #writeCounts: [number, number] = [0, 0];
@@ -183,7 +185,7 @@ export class SuperblockCopies {
 
   /** Resolves when the superblock is durable in both copies. */
   write(superblock: Superblock): Promise<void> {
-    const written = this.#writing.then(() => this.#write(superblock));
+    const written = this.#writing.then(() => this.withSpace(() => this.#write(superblock)));
     this.#writing = written.catch(() => {});
     return written;
   }
@@ -200,9 +202,12 @@ export class SuperblockCopies {
       this.#writeCounts[0] <= this.#writeCounts[1] ? ([0, 1] as const) : ([1, 0] as const);
     for (const copy of olderFirst) {
       const file = await this.#disk.open(superblockPaths[copy], { create: true });
-      await file.write(0, [bytes]);
-      await file.sync();
-      await file.close();
+      try {
+        await file.write(0, [bytes]);
+        await file.sync();
+      } finally {
+        await file.close();
+      }
       if (this.#writeCounts[copy] === 0) await this.#disk.syncFolder("");
       this.#writeCounts[copy] = writeCount;
     }

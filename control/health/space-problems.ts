@@ -8,6 +8,7 @@ import { isLasting } from "../../brick/cluster/placement/placement.ts";
 import { isOutOfSpace, paceOf } from "../../brick/cluster/space/brick-space.ts";
 import { verdict } from "../../brick/cluster/space/verdict.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
+import { isShortage, shortages } from "../../brick/platform/shortages.ts";
 import {
   copiesWritable,
   isMappedKnown,
@@ -125,15 +126,16 @@ function fullBrick(facts: HealthInput, brick: BrickRecord, holders: SpaceHolders
     isCause: ["full brick"],
   } as const;
   if (fileSystemFull) {
+    const { cause, advice } = shortages[isShortage(stats.shortage) ? stats.shortage : "ENOSPC"];
     return [
       {
         ...common,
-        what: `the file system of brick ${number} is full`,
+        what: `the file system of brick ${number} is full${cause}`,
         doing: full
           ? "writes go on without it, as if it were down; it still serves what it stores"
           : "it goes on within the space that it has already",
         advice:
-          "free some space in the file system of its data, or of its --index; " +
+          `${advice} in the file system of its data, or of its --index; ` +
           "the brick then takes new data again",
       },
     ];

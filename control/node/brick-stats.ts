@@ -119,6 +119,8 @@ const statsSchema = z.object({
   awaitsElection: z.boolean(),
   /** The file system is full, even if the brick's capacity is not used up. */
   fileSystemFull: z.boolean(),
+  /** What has run out there: a code of brick/platform/shortages.ts. */
+  shortage: z.string().max(16).exactOptional(),
   /** Names of encrypted volumes whose keys this brick lacks. */
   keysLacking: z.array(z.string()).max(keysNamedMax),
   /** The Raft log's last entry. `isWhole` is true if no entry up to it is damaged. */
@@ -292,6 +294,7 @@ export function brickStats(node: StatsSources): BrickStats {
     logLoss: node.store.damaged,
     ...(node.refill.hasUnhealedDamage && { hasUnhealedDamage: true as const }),
     fileSystemFull: node.store.isFileSystemFull,
+    ...(node.store.shortage !== null && { shortage: node.store.shortage }),
     keysLacking: node.keys.lackingVolumes.slice(0, keysNamedMax).map(({ name }) => name),
     raftLog: node.control.logEnd(),
     unleasedMs: node.control.unleasedMs(nowMs),

@@ -1,4 +1,4 @@
-import { type Disk, DiskError, type DiskFile, isNoSpace } from "../../brick/platform/platform.ts";
+import { type Disk, type DiskFile, isNoSpace } from "../../brick/platform/platform.ts";
 import { replaceFile } from "../../brick/platform/replace-file.ts";
 import {
   logName,
@@ -81,8 +81,8 @@ const groupBytesMax = raftLimits.logFileBytesMax;
  *
  * The current log file is preallocated with zeros, and the state files never grow, so a server
  * keeps running for a while on a full file system. When the preallocation is used up it waits for
- * space, like a server with a slow disk. A write that found no space is retried at the same offset;
- * a failed flush is never retried.
+ * space, like a server with a slow disk. If a write or its flush finds no space, both are repeated at
+ * the same offset. A flush alone is never repeated: it could succeed without the data.
  */
 export class RaftStore {
   readonly #options: StoreOptions;
@@ -217,6 +217,7 @@ export class RaftStore {
     await this.#openLogFile();
     const batch = this.#nextBatch++;
     await this.#writeRecords(restartRecords(log, batch), batch);
+    await this.#writeTail();
     for (const { number } of old) await this.#options.disk.remove(this.#path(logName(number)));
     this.#files = this.#files.slice(old.length);
     await this.#options.disk.syncFolder(this.#options.folder);
@@ -237,7 +238,9 @@ export class RaftStore {
       const records = recordsOf(group, batch);
       if (records.length > 0) {
         this.#nextBatch += 1;
-        await this.#withSpace(() => this.#appendBatch(records, batch));
+        await this.#withSpace(() => this.#chooseLogFile(records));
+        await this.#withSpace(() => this.#writeRecords(records, batch));
+        await this.#withSpace(() => this.#writeTail());
       }
       // 4. Only now may the core treat the writes as durable.
       this.#options.onPersisted(group.at(-1)!.ticket);
@@ -282,7 +285,7 @@ export class RaftStore {
     const lengthBytes = current.sizeBytes + aheadBytes - current.preparedBytes;
     try {
       await current.file.write(current.preparedBytes, [Buffer.alloc(lengthBytes)]);
-      await flushOnce(current.file.sync());
+      await current.file.sync();
       current.preparedBytes += lengthBytes;
     } catch (error) {
       if (!isNoSpace(error)) throw error;
@@ -304,7 +307,7 @@ export class RaftStore {
     this.#sequence += 1;
     for (const file of this.#stateFiles) {
       await file.write(0, [encodeHardState({ sequence: this.#sequence, state })]);
-      await flushOnce(file.sync());
+      await file.sync();
     }
   }
 
@@ -315,7 +318,7 @@ export class RaftStore {
     this.#snapshots.push(snapshot.index);
   }
 
-  async #appendBatch(records: readonly LogRecord[], batch: number): Promise<void> {
+  async #chooseLogFile(records: readonly LogRecord[]): Promise<void> {
     const sizeBytes = records.reduce((sum, { payload }) => sum + recordBytes(payload.length), 0);
     const current = this.#current;
     if (current === null) await this.#openLogFile();
@@ -328,7 +331,6 @@ export class RaftStore {
         if (!isNoSpace(error) || !isAhead) throw error;
       }
     }
-    await this.#writeRecords(records, batch);
   }
 
   async #openLogFile(): Promise<void> {
@@ -336,10 +338,13 @@ export class RaftStore {
     const before = this.#current;
     const number = (this.#files.at(-1)?.number ?? 0) + 1;
     const file = await disk.open(this.#path(logName(number)), { create: true });
-    await flushOnce(disk.syncFolder(folder));
+    await disk.syncFolder(folder);
     this.#current = { file, number, sizeBytes: 0, preparedBytes: 0 };
     this.#files.push({ number, highestIndex: 0 });
-    await before?.file.truncate(before.sizeBytes);
+    // The zeros may stay, as they do after a crash.
+    await before?.file.truncate(before.sizeBytes).catch((error: unknown) => {
+      if (!isNoSpace(error)) throw error;
+    });
     await before?.file.close();
   }
 
@@ -347,7 +352,7 @@ export class RaftStore {
     const current = this.#current!;
     const parts = encodeRecords(records, { file: current.number, offsetBytes: current.sizeBytes });
     await current.file.write(current.sizeBytes, parts);
-    await flushOnce(current.file.sync());
+    await current.file.sync();
     for (const part of parts) current.sizeBytes += part.length;
     current.preparedBytes = Math.max(current.preparedBytes, current.sizeBytes);
     const described = this.#files.at(-1)!;
@@ -360,7 +365,6 @@ export class RaftStore {
       else if (kind === "cut" && index < lastIndex) [lastIndex, lastTerm] = [index, 0];
     }
     this.#tail = { batch, lastIndex, lastTerm };
-    await this.#writeTail();
   }
 
   /**
@@ -370,7 +374,7 @@ export class RaftStore {
   async #writeTail(): Promise<void> {
     const file = this.#tailFile!;
     await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);
-    await flushOnce(file.sync());
+    await file.sync();
   }
 
   /** Keeps the last two snapshots, and removes older ones and the log files that both cover. */
@@ -380,10 +384,11 @@ export class RaftStore {
     const through = Math.min(throughIndex, kept.length < 2 ? 0 : kept[0]!);
     const dropped = this.#snapshots.slice(0, -2);
     this.#snapshots = kept;
-    for (const index of dropped) await disk.remove(this.#path(snapshotName(index)));
+    const remove = (name: string) => this.#withSpace(() => disk.remove(this.#path(name)));
+    for (const index of dropped) await remove(snapshotName(index));
     if (dropped.length > 0) await disk.syncFolder(folder);
     while (this.#files.length > 1 && this.#files[0]!.highestIndex <= through) {
-      await disk.remove(this.#path(logName(this.#files.shift()!.number)));
+      await remove(logName(this.#files.shift()!.number));
       // Flush after each removal: if a power cut brought back an older file but not the next one,
       // the log would appear to have a gap.
       await disk.syncFolder(folder);
@@ -393,19 +398,6 @@ export class RaftStore {
 
 /** Aborts a wait for space when the store is closed. No waiting write has been acknowledged. */
 const closedFull = new Error("closed while the file system was full");
-
-/**
- * A failed flush is never retried: the retry could succeed without writing the data. So "no space",
- * which callers retry, is converted to an I/O error, which crashes the brick.
- */
-async function flushOnce(flush: Promise<void>): Promise<void> {
-  try {
-    await flush;
-  } catch (error) {
-    if (!isNoSpace(error)) throw error;
-    throw new DiskError("EIO", `a flush failed: ${(error as Error).message}`);
-  }
-}
 
 /** The highest index that may be lost, counting entries held only by a damaged snapshot. */
 function lostThrough(

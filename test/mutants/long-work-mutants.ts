@@ -224,7 +224,7 @@ export const longWorkMutants: readonly Mutant[] = [
     {
       name: "long work: free segments keep all their space",
       file: "brick/store/recycle.ts",
-      text: "segments.table.preparedFreeBytes >= keptFreeBytesMax",
+      text: "segments.table.preparedFreeBytes >= keptBytes",
       instead: "false",
       scenario:
         "after a large delete, a start neither searches all free segments nor keeps them open",

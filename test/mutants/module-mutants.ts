@@ -174,8 +174,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "a start without space for its index fails",
       file: "brick/store/space/startup-reserve.ts",
-      text: "        if (!isNoSpace(error)) throw error;\n      }\n      const { disk }",
-      instead: "        throw error;\n      }\n      const { disk }",
+      text: "        refusal = error;\n",
+      instead: "        throw error;\n",
       scenario: "a start on a full file system logs that once and waits for space",
     },
     {

@@ -98,7 +98,7 @@ export const raftMutants: readonly Mutant[] = [
     {
       name: "Raft's tail file is not flushed",
       file: "control/raft/raft-store.ts",
-      text: "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n    await flushOnce(file.sync());\n",
+      text: "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n    await file.sync();\n",
       instead:
         "    await file.write((this.#tail.batch % 2) * tailSlotBytes, [encodeTail(this.#tail)]);\n",
       scenario:

@@ -506,8 +506,8 @@ const filling = inFile("test/sim/rules/space.test.ts", [
   {
     name: "a start does not use the startup reserve",
     file: "brick/store/space/startup-reserve.ts",
-    text: "if (given <= 0) return;",
-    instead: "if (given <= this.#sizeBytes) return;",
+    text: "if (given <= 0) return 0;",
+    instead: "if (given <= beforeBytes) return 0;",
     scenario: "a brick can restart repeatedly on a full file system without losing data",
   },
   {

@@ -90,7 +90,7 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: the log writes to a file with the name of slots",
       file: "brick/store/recycle.ts",
-      text: "await files.setKind(segment.number, false);",
+      text: "await files.withSpace(() => files.setKind(segment.number, false));",
       instead: "",
       scenario: "no power cut in the life of slots loses a chunk or a slot",
     },

@@ -187,10 +187,12 @@ export class SlotWriter {
           );
           return file.write(first.offsetBytes, parts);
         });
+        // No write may still be reading the buffers when a later attempt has succeeded.
+        await Promise.allSettled(writing);
         await Promise.all(writing);
         await file.sync();
       };
-      return files.with(segment, writeAll, { passing: true });
+      return files.change(segment, writeAll, { passing: true });
     };
     await Promise.all([...Map.groupBy(writes, ({ first }) => first.segment)].map(writeTo));
   }
@@ -209,7 +211,7 @@ export class SlotWriter {
     if (isBackground === true) this.backgroundBytes += sign * slotBytes;
   }
 
-  /** A failed write or flush stops the brick, as in the log. */
+  /** A write or flush that fails, and not for lack of space, stops the brick. */
   #track(work: Promise<unknown>): void {
     const running: Promise<unknown> = work.then(
       () => this.#running.delete(running),

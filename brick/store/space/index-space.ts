@@ -7,6 +7,8 @@ import {
   type KvChange,
   type Platform,
 } from "../../platform/platform.ts";
+import type { Shortage } from "../../platform/shortages.ts";
+import { indexStartFiles } from "./startup-reserve.ts";
 
 /** How often a full file system is checked again. */
 const retryMs = 1000;
@@ -39,7 +41,8 @@ export class IndexSpace {
   readonly #floors: IndexFloors;
   /** Called when postponed batches can be written. */
   readonly #onWritable: () => void;
-  #isOutOfSpace = false;
+  /** What has run out, while batches are postponed. */
+  shortage: Shortage | null = null;
   #isWriting = false;
   #isStopped = false;
 
@@ -52,17 +55,17 @@ export class IndexSpace {
 
   /** True while batches are postponed for lack of space. */
   get isOutOfSpace(): boolean {
-    return this.#isOutOfSpace;
+    return this.shortage !== null;
   }
 
   /** Writes and syncs the batch. Returns false on ENOSPC; the batch may or may not be stored. */
   write(batch: readonly KvChange[]): boolean {
-    if (this.#isOutOfSpace) return false;
+    if (this.isOutOfSpace) return false;
     try {
       this.#kv.write(batch, { sync: true });
     } catch (error) {
       if (!isNoSpace(error)) throw error;
-      this.#postponeWrites((error as Error).message);
+      this.#postponeWrites(error.message, error.code);
       return false;
     }
     return true;
@@ -70,18 +73,19 @@ export class IndexSpace {
 
   /** Like `write`, without blocking the thread. No other write may begin before `done`. */
   writeLater(batch: EncodedBatch, done: (isWritten: boolean) => void): void {
-    assert(!this.#isOutOfSpace);
+    assert(!this.isOutOfSpace);
     assert(!this.#isWriting, "only one batch is written at a time");
     this.#isWriting = true;
     this.#kv.writeLater(batch, (failure) => {
       this.#isWriting = false;
-      if (failure !== null && !this.#isOutOfSpace) this.#postponeWrites(failure.message);
+      if (isNoSpace(failure) && !this.isOutOfSpace)
+        this.#postponeWrites(failure.message, failure.code);
       done(failure === null);
     });
   }
 
   noteFreeSpace(freeBytes: number): void {
-    if (this.#isOutOfSpace) return;
+    if (this.isOutOfSpace) return;
     if (freeBytes < this.#floors.batchBytes) {
       this.#postponeWrites(`${freeBytes} bytes are left of the file system`);
     } else if (this.#kv.hasFailed())
@@ -92,8 +96,8 @@ export class IndexSpace {
     this.#isStopped = true;
   }
 
-  #postponeWrites(why: string): void {
-    this.#isOutOfSpace = true;
+  #postponeWrites(why: string, shortage: Shortage = "ENOSPC"): void {
+    this.shortage = shortage;
     this.#platform.log(`index: the file system has no space, checkpoints wait (${why})`, "warn");
     this.#retryLater();
   }
@@ -108,6 +112,8 @@ export class IndexSpace {
   async #canWriteProbe(): Promise<boolean> {
     const disk = indexDiskOf(this.#platform.disk);
     try {
+      const bytes = this.#floors.batchBytes + this.#kv.unflushedBytes();
+      await disk.checkLimits?.({ bytes, files: indexStartFiles });
       const file = await disk.open(probePath, { create: true });
       try {
         await file.write(0, [Buffer.alloc(this.#floors.batchBytes)]);
@@ -118,6 +124,7 @@ export class IndexSpace {
       }
     } catch (error) {
       if (!isNoSpace(error)) throw error;
+      this.shortage = error.code;
       return false;
     }
     return true;
@@ -142,7 +149,7 @@ export class IndexSpace {
       await this.#kv.reopen();
       if (this.#isStopped) return;
     }
-    this.#isOutOfSpace = false;
+    this.shortage = null;
     this.#platform.log(`index: there is space again${failed ? ", it was reopened" : ""}`, "info");
     this.#onWritable();
   }

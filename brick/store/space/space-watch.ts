@@ -1,6 +1,7 @@
 import type { Segments } from "../../log/segments.ts";
 import type { Kv, Platform } from "../../platform/platform.ts";
 import { Worker } from "../../platform/workers.ts";
+import { MiB } from "../../sizes.ts";
 import type { IndexSpace } from "./index-space.ts";
 import type { SpaceGauge } from "./space-gauge.ts";
 import type { StartupReserve } from "./startup-reserve.ts";
@@ -18,7 +19,6 @@ interface WatchDeps {
   readonly indexSpace: IndexSpace;
   readonly startupReserve: StartupReserve;
   readonly kv: Kv;
-  readonly diskFloorBytes: number;
   readonly gauge: SpaceGauge;
   /** Called when the brick starts or stops being full or low on space, or its data has grown. */
   changed(): void;
@@ -73,11 +73,15 @@ export class SpaceWatch {
     if (this.worker.isStopped) return null;
     segments.noteFreeSpace(freeBytes);
     indexSpace.noteFreeSpace(indexFreeBytes);
-    const { kv, gauge, diskFloorBytes } = this.#deps;
-    gauge.capacity.noteSpareSpace(freeBytes - diskFloorBytes);
+    const { kv, gauge } = this.#deps;
+    gauge.capacity.noteSpareSpace(freeBytes - segments.floorBytes);
     this.checkGauge();
+    // Raft and the keys wait for space too, and the way out of a full cluster needs them.
+    if (platform.disk.reservesNothing && freeBytes < MiB) await startupReserve.lend();
     const unflushedBytes = indexDisk === undefined ? kv.unflushedBytes() : 0;
-    const goesOn = await startupReserve.refill(freeBytes, unflushedBytes, diskFloorBytes);
+    // Under a quota, the free bytes are not the brick's to take.
+    const floorBytes = segments.isDiskFull ? Number.POSITIVE_INFINITY : segments.floorBytes;
+    const goesOn = await startupReserve.refill(freeBytes, unflushedBytes, floorBytes);
     return goesOn ? pieceRestMs : checkEveryMs;
   }
 }

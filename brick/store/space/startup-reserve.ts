@@ -2,16 +2,18 @@ import { zeroBlockBytes, zeros } from "../../memory/zero-block.ts";
 import { sizeText } from "../../metrics/size-text.ts";
 import { pauseFor } from "../../platform/pause.ts";
 import {
+  type Disk,
   DiskError,
   type DiskFile,
   indexDiskOf,
   isNoSpace,
+  type NoSpaceError,
   type Platform,
 } from "../../platform/platform.ts";
 import { type Shortage, shortages } from "../../platform/shortages.ts";
 import { MiB } from "../../sizes.ts";
 
-/** A file of zeros that holds disk space for the next startup. It is never read. */
+/** A file that holds disk space for the next startup. It is never read. */
 export const startupReservePath = "startup-reserve";
 const indexFolder = "index";
 /** Matches RocksDB's write-ahead log files, which it rewrites as a table at startup. */
@@ -20,8 +22,12 @@ const indexLogPattern = /\.log$/;
 const indexStartBytes = 3 * MiB;
 /** Other files that a start creates: Raft's log, and the first zeros of the brick's log. */
 const otherStartBytes = 5 * MiB;
+/** The least with which a start succeeds. */
+const keptBytesMin = indexStartBytes + 1 * MiB;
+/** Where nothing else is reserved, this lets a running brick log its trims and failovers. */
+const wayOutBytes = 16 * MiB;
 /** The files that opening the index creates before it deletes any. */
-const indexStartFiles = 6;
+export const indexStartFiles = 6;
 /** The largest size of the reserve file. It exceeds what an index may have to flush at startup. */
 const startupReserveBytesMax = 128 * MiB;
 /** Space left free when refilling the reserve soon after startup, while other files still grow. */
@@ -44,6 +50,8 @@ export class StartupReserve {
   #sizeBytes = 0;
   /** Bytes that startups have taken from the reserve file and that are not refilled yet. */
   #releasedBytes = 0;
+  /** What a running brick leaves of the reserve. */
+  #keptBytes = keptBytesMin;
   #checkCount = 0;
   /** True if the last refill stopped early and should continue soon. */
   #hasMoreToRefill = false;
@@ -74,32 +82,43 @@ export class StartupReserve {
       const indexBytes = indexStartBytes + logBytes;
       const freeBytes = await disk.freeBytes();
       if (freeBytes + this.#sizeBytes >= indexBytes) {
-        await this.#release(indexBytes + otherStartBytes - freeBytes);
+        const wantedBytes = indexBytes + otherStartBytes;
+        const limit = freeBytes < wantedBytes ? null : await hiddenLimit(disk, wantedBytes);
+        const isLimited = limit !== null && limit.code !== "ENOINODE";
+        await this.#useForStart(wantedBytes - (isLimited ? 0 : freeBytes));
         if (!isFirst) this.#platform.log("store: there is enough space now, starting", "info");
         return;
       }
-      await this.#logAndWait(isFirst, freeBytes, indexBytes);
+      await this.#logAndWait(isFirst, lackText("ENOSPC", freeBytes, indexBytes));
     }
   }
 
-  /** Opens the index, and retries while there is no space for that. */
-  async openIndex<T>(open: () => Promise<T>): Promise<T> {
+  /** Runs a step of the start, and repeats it while its disk has no space for it. */
+  async retryStep<T>(step: () => Promise<T>, disk = this.#platform.disk): Promise<T> {
     for (let isFirst = true; ; isFirst = false) {
+      let refusal: NoSpaceError;
       try {
-        return await open();
+        return await step();
       } catch (error) {
         if (!isNoSpace(error)) throw error;
+        refusal = error;
       }
-      const { disk } = this.#platform;
-      const isApart = disk.indexDisk !== undefined;
-      const freeBytes = await indexDiskOf(disk).freeBytes();
+      const isApart = disk !== this.#platform.disk;
       const neededBytes = indexStartBytes + (await this.#indexLogBytes());
-      if (!isApart) await this.#release(this.#sizeBytes);
+      const { code } = (await hiddenLimit(disk, neededBytes)) ?? refusal;
+      if (!isApart && code !== "ENOINODE") await this.#useForStart(this.#sizeBytes);
       if (isApart && isFirst)
         this.#platform.log("store: the index's own disk (--index) has no space", "warn");
-      // A quota can refuse writes despite free space, so always log a need above what is free.
-      await this.#logAndWait(isFirst, freeBytes, Math.max(neededBytes, freeBytes + 1));
+      await this.#logAndWait(isFirst, lackText(code, await disk.freeBytes(), neededBytes));
     }
+  }
+
+  /** Frees a little for a running brick, unless the next start needs it. Returns whether it did. */
+  async lend(): Promise<boolean> {
+    if (this.#sizeBytes - zeroBlockBytes < this.#keptBytes) return false;
+    const givenBytes = await this.#release(zeroBlockBytes);
+    this.#releasedBytes = Math.max(0, this.#keptBytes - this.#sizeBytes);
+    return givenBytes > 0;
   }
 
   /**
@@ -108,7 +127,9 @@ export class StartupReserve {
    */
   async refill(freeBytes: number, unflushedBytes: number, floorBytes: number): Promise<boolean> {
     const startBytes = indexStartBytes + otherStartBytes + unflushedBytes;
-    const wantedBytes = Math.min(startBytes, startupReserveBytesMax);
+    const runningBytes = this.#platform.disk.reservesNothing ? wayOutBytes : 0;
+    const wantedBytes = Math.min(startBytes, startupReserveBytesMax) + runningBytes;
+    this.#keptBytes = keptBytesMin + unflushedBytes;
     if (!this.#hasMoreToRefill) this.#checkCount += 1;
     this.#hasMoreToRefill = false;
     if (this.#sizeBytes >= wantedBytes) return false;
@@ -121,7 +142,7 @@ export class StartupReserve {
     await this.#withFile(true, async (file) => {
       let slices = 0;
       do {
-        await file.write(this.#sizeBytes, [zeros]);
+        await file.write(this.#sizeBytes, [this.#filler()]);
         await file.sync();
         this.#sizeBytes += zeroBlockBytes;
         this.#releasedBytes = Math.max(0, this.#releasedBytes - zeroBlockBytes);
@@ -134,24 +155,44 @@ export class StartupReserve {
     return this.#hasMoreToRefill;
   }
 
-  async #release(bytes: number): Promise<void> {
-    const given = Math.min(bytes, this.#sizeBytes);
-    if (given <= 0) return;
-    await this.#withFile(false, async (file) => {
-      await file.truncate(this.#sizeBytes - given);
-      await file.sync();
-    });
-    this.#sizeBytes -= given;
-    this.#releasedBytes += given;
-    const reserve = `${sizeText(given)} that were reserved for it`;
+  async #useForStart(bytes: number): Promise<void> {
+    const givenBytes = await this.#release(bytes);
+    if (givenBytes === 0) return;
+    this.#releasedBytes += givenBytes;
+    const reserve = `${sizeText(givenBytes)} that were reserved for it`;
     this.#platform.log(`store: the file system is full, this start uses ${reserve}`, "warn");
   }
 
-  async #logAndWait(isFirst: boolean, freeBytes: number, neededBytes: number): Promise<void> {
+  /** Returns how many bytes the file system got back. */
+  async #release(bytes: number): Promise<number> {
+    const beforeBytes = this.#sizeBytes;
+    const given = Math.min(bytes, beforeBytes);
+    if (given <= 0) return 0;
+    this.#sizeBytes -= given;
+    await this.#withFile(false, async (file) => {
+      try {
+        await file.truncate(this.#sizeBytes);
+      } catch (error) {
+        if (!isNoSpace(error)) throw error;
+        // At its quota, btrfs refuses to truncate a file, but still deletes it.
+        await this.#platform.disk.remove(startupReservePath);
+        this.#sizeBytes = 0;
+      }
+      await file.sync();
+    });
+    return Math.max(0, beforeBytes - this.#sizeBytes);
+  }
+
+  /** ZFS stores zeros without taking space. */
+  #filler(): Buffer {
+    const { disk, prng } = this.#platform;
+    return disk.reservesNothing ? prng.fill(Buffer.alloc(zeroBlockBytes)) : zeros;
+  }
+
+  async #logAndWait(isFirst: boolean, lack: string): Promise<void> {
     const { clock } = this.#platform;
-    const amounts = `${sizeText(freeBytes)} are free, ${sizeText(neededBytes)} are needed`;
     const again = `it is asked again every ${startRetryMs / 1000} s`;
-    const why = `the file system is full: ${amounts}`;
+    const why = `the file system is full${lack}`;
     if (isFirst) this.#platform.log(`store: cannot start, ${why}; ${again}`, "error");
     await pauseFor(clock, startRetryMs);
   }
@@ -181,6 +222,16 @@ export class StartupReserve {
       const isAbsent = error instanceof DiskError && error.code === "ENOENT";
       if (!isAbsent && !isNoSpace(error)) throw error;
     }
+  }
+}
+
+async function hiddenLimit(disk: Disk, bytes: number): Promise<NoSpaceError | null> {
+  try {
+    await disk.checkLimits?.({ bytes, files: indexStartFiles });
+    return null;
+  } catch (error) {
+    if (isNoSpace(error)) return error;
+    throw error;
   }
 }
 

@@ -4,7 +4,7 @@ import type { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, sectorBytes } from "../../../brick/sizes.ts";
 import { StoreOpenError } from "../../../brick/store/store-open.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
-import type { DiskDials, FileCall } from "../platform/sim-disk.ts";
+import type { DiskDials, FileCall, SimDiskStore } from "../platform/sim-disk.ts";
 import type { SimFile } from "../platform/sim-file.ts";
 import type { SimKvStore } from "../platform/sim-kv.ts";
 import type { FaultAtlas } from "./fault-atlas.ts";
@@ -140,7 +140,7 @@ export class DiskTrouble {
       { call: "sync", folder: "raft/" },
       { writeErrorChance: 1 },
       { kvErrorChance: 1 },
-      { capacityBytes: disk.usedBytes() },
+      fullDisk(disk, this.counts.failures + brick),
     ];
     const failure = prng.pick(failing);
     if ("call" in failure) {
@@ -369,6 +369,17 @@ export class DiskTrouble {
   get #nowMs(): number {
     return this.#scene.cluster.world.clock.nowMs;
   }
+}
+
+/** The ways in which a disk is full, in turn. */
+function fullDisk(disk: SimDiskStore, turn: number): Partial<DiskDials> {
+  const ways = [
+    { capacityBytes: disk.usedBytes() },
+    { capacityBytes: 0, reservesNothing: true },
+    { quotaBytes: disk.usedBytes() },
+    { quotaBytes: 0, reservesNothing: true },
+  ];
+  return ways[turn % ways.length]!;
 }
 
 /** Picks a random aligned offset in the file for a misdirected write. */

@@ -27,6 +27,8 @@ const operation = {
 
 /** Chance that a synchronous read (`readNow`) declines, so that the async path is tested too. */
 const readsNotNowChance = 1 / 2;
+/** Opening the key-value store needs free inodes for so many files. */
+const kvOpenFiles = 6;
 
 /** The latency and fault settings of one machine's disk. They may be changed at any time. */
 export interface DiskDials {
@@ -38,6 +40,11 @@ export interface DiskDials {
   /** Multiplies every latency. */
   slowness: number;
   capacityBytes: number;
+  /** Limits that the free bytes do not show. */
+  quotaBytes: number;
+  filesMax: number;
+  /** See `Disk.reservesNothing`. Only the flush may then tell that a write has found no space. */
+  reservesNothing: boolean;
   readErrorChance: number;
   writeErrorChance: number;
   syncErrorChance: number;
@@ -59,6 +66,9 @@ function healthyDisk(): DiskDials {
     bytesPerSecond: Number.POSITIVE_INFINITY,
     slowness: 1,
     capacityBytes: 1 * TiB,
+    quotaBytes: Number.POSITIVE_INFINITY,
+    filesMax: Number.POSITIVE_INFINITY,
+    reservesNothing: false,
     readErrorChance: 0,
     writeErrorChance: 0,
     syncErrorChance: 0,
@@ -106,6 +116,10 @@ export class SimDiskStore {
   sickness = { addedMs: 0, untilMs: 0 };
   /** Flushes that have failed so far. */
   syncFailures = 0;
+  /** Overwrites and flushes that have found no space so far. */
+  readonly refusals = { writes: 0, flushes: 0 };
+  /** Files whose next flush fails for lack of space. */
+  readonly #overdrawn = new Map<SimFile, DiskError>();
   readonly #prng: Prng;
   #names = new Map<string, SimFile>();
   #durableNames = new Map<string, SimFile>();
@@ -159,7 +173,7 @@ export class SimDiskStore {
   usedBytes(): number {
     let used = 0;
     for (const file of new Set([...this.#names.values(), ...this.#durableNames.values()])) {
-      used += file.allocatedBytes;
+      used += this.dials.reservesNothing ? file.dataBytes : file.allocatedBytes;
     }
     return used;
   }
@@ -198,6 +212,8 @@ export class SimDiskStore {
   /** Simulates a power cut: synced data survives, as does a random part of the rest. */
   crash(): void {
     const prng = this.#prng;
+    for (const file of this.#overdrawn.keys()) file.dropUnsynced();
+    this.#overdrawn.clear();
     for (const { file, offsetBytes, buffers } of this.#inFlight) file.write(offsetBytes, buffers);
     this.#inFlight.clear();
     const files = new Set([...this.#names.values(), ...this.#durableNames.values()]);
@@ -291,6 +307,7 @@ export class SimDiskStore {
           check("sync");
           const upTo = file.beginSync();
           return later(operation.sync, dials.syncMs, () => {
+            this.#failIfOverdrawn(file);
             const asked = this.fault?.("sync", path, { from: 0, to: 0 }) ?? null;
             if (asked !== null || prng.chance(dials.syncErrorChance)) {
               this.syncFailures += 1;
@@ -308,9 +325,7 @@ export class SimDiskStore {
           check("allocate");
           return later(operation.allocate, dials.writeMs, () => {
             if (!this.#allocates) return false;
-            if (!this.#hasSpace(file.missingBytes(offsetBytes, lengthBytes))) {
-              throw new DiskError("ENOSPC", "the simulated disk is full");
-            }
+            this.#requireSpace(file.missingBytes(offsetBytes, lengthBytes));
             file.allocate(offsetBytes, lengthBytes);
             return true;
           });
@@ -327,6 +342,14 @@ export class SimDiskStore {
       };
     };
     return {
+      get reservesNothing() {
+        return dials.reservesNothing;
+      },
+      checkLimits: async ({ bytes, files }) => {
+        guard();
+        this.#requireInodes(files);
+        if (dials.quotaBytes < dials.capacityBytes) this.#requireSpace(bytes);
+      },
       open: async (path, options) => {
         guard(options?.create ? `open ${path}` : undefined);
         checkPath(path);
@@ -366,6 +389,7 @@ export class SimDiskStore {
           const afterWriting = (action: () => void, delayMs = delayOf(dials.syncMs)) => {
             clock.schedule(delayMs, owner, eventKind.disk, operation.writeKv, action);
           };
+          this.#requireInodes(kvOpenFiles);
           return this.#openKv(folder, guard, afterWriting);
         });
       },
@@ -419,9 +443,8 @@ export class SimDiskStore {
     }
     const lengthBytes = bytesOf(buffers);
     const missing = file.missingBytes(offsetBytes, lengthBytes);
-    if (missing > 0 && !this.#hasSpace(missing)) {
-      throw new DiskError("ENOSPC", "the simulated disk is full");
-    }
+    if (this.dials.reservesNothing) this.#overdraw(file, Math.max(missing, lengthBytes));
+    else if (missing > 0) this.#requireSpace(missing);
     const straying = this.stray?.(write.path, file, lengthBytes) ?? null;
     if (straying === null) file.write(offsetBytes, buffers);
     else {
@@ -434,14 +457,51 @@ export class SimDiskStore {
     const known = this.#names.get(path);
     if (known !== undefined) return known;
     if (!create) throw new DiskError("ENOENT", `there is no ${path}`);
-    if (!this.#hasSpace(1)) throw new DiskError("ENOSPC", `no space for the name ${path}`);
+    this.#requireSpace(1);
+    this.#requireInodes(1);
     const file = new SimFile();
     this.#changeNames(folderOf(path), (names) => names.set(path, file));
     return file;
   }
 
-  #hasSpace(bytes: number): boolean {
-    return this.usedBytes() + bytes <= this.dials.capacityBytes;
+  #refusalOf(bytes: number): DiskError | null {
+    const { capacityBytes, quotaBytes } = this.dials;
+    // Counting the used bytes is slow, and no test fills a disk of the default size.
+    if (Math.min(capacityBytes, quotaBytes) >= TiB) return null;
+    const neededBytes = this.usedBytes() + bytes;
+    if (neededBytes > capacityBytes) return new DiskError("ENOSPC", "the simulated disk is full");
+    return neededBytes > quotaBytes ? new DiskError("EDQUOT", "the simulated quota is full") : null;
+  }
+
+  #requireSpace(bytes: number): void {
+    const refusal = this.#refusalOf(bytes);
+    if (refusal !== null) throw refusal;
+  }
+
+  #requireInodes(count: number): void {
+    if (this.#names.size + count <= this.dials.filesMax) return;
+    throw new DiskError("ENOINODE", "the simulated disk has no inodes left");
+  }
+
+  /** Without space for a write, either the write fails or the file's next flush. */
+  #overdraw(file: SimFile, bytes: number): void {
+    const refusal = this.#refusalOf(bytes);
+    if (refusal === null) return;
+    if (this.#prng.chance(0.5)) this.#overdrawn.set(file, refusal);
+    else {
+      this.refusals.writes += 1;
+      throw refusal;
+    }
+  }
+
+  /** As in Linux, only one flush reports the loss, and the next one succeeds without the data. */
+  #failIfOverdrawn(file: SimFile): void {
+    const refusal = this.#overdrawn.get(file);
+    if (refusal === undefined) return;
+    this.#overdrawn.delete(file);
+    this.refusals.flushes += 1;
+    file.dropUnsynced();
+    throw refusal;
   }
 
   #list(folder: string): string[] {
@@ -490,7 +550,7 @@ export class SimDiskStore {
     if (store === undefined) this.#kvs.set(folder, (store = new SimKvStore()));
     const hasSpace = () => {
       const asked = this.fault?.("write", folder, { from: 0, to: 0 });
-      return this.#hasSpace(1) && asked !== "ENOSPC";
+      return this.#refusalOf(1) === null && asked !== "ENOSPC";
     };
     return openSimKv(store, { dials: this.dials, prng: this.#prng, guard, hasSpace, later });
   }

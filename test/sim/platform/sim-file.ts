@@ -36,6 +36,13 @@ export class SimFile {
     return (this.#pages.size + this.#allocated.size) * pageBytes;
   }
 
+  /** The space that the file takes where neither preallocation nor zeros take any. */
+  get dataBytes(): number {
+    let bytes = 0;
+    for (const content of this.#pages.values()) if (content !== zeroPage) bytes += pageBytes;
+    return bytes;
+  }
+
   /** Bytes in pages that a write to the range would have to add. */
   missingBytes(offsetBytes: number, lengthBytes: number): number {
     let missing = 0;
@@ -129,6 +136,13 @@ export class SimFile {
     for (const change of this.#unsynced) {
       if (change.sequence <= upTo && !change.durable) change.doomed = true;
     }
+  }
+
+  /** Undoes the writes that are not synced, as when their pages are dropped from the cache. */
+  dropUnsynced(): void {
+    const dropped = this.#unsynced.filter((it) => !it.durable && it.truncation === null);
+    for (const { offsetBytes, before } of dropped.toReversed()) this.#put(offsetBytes, before);
+    this.#unsynced = this.#unsynced.filter((change) => !dropped.includes(change));
   }
 
   makeUnreadable(offsetBytes: number, lengthBytes: number): void {
