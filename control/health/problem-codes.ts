@@ -61,7 +61,10 @@ export const problemTable = {
   copies_blocked: ["warning", "A volume should get more copies, but they do not fit."],
   code_blocked: ["warning", "Too few bricks can take fragments, so cold data are not converted."],
   garbage_stuck: ["warning", "Garbage collection has made no progress for 15 minutes."],
-  space_low: ["warning", "Live data take 80 % of the space or more."],
+  space_low: [
+    "warning",
+    "Live data take 80 % of the space, or would not fit without the largest failure domain.",
+  ],
   space_exhausted: ["critical", "Too few bricks have space, so new data are refused or wait."],
   writes_throttled: ["info", "Hosts overwrite faster than garbage is collected."],
   volume_nearly_full: ["info", "90 % of a volume's size is written."],

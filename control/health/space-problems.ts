@@ -18,6 +18,7 @@ import {
 import { spaceThresholds } from "../state/bricks/brick-commands.ts";
 import { usualCopies } from "../state/bricks/free-space.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
+import { shortageAfterLoss } from "./bricks/loss-space.ts";
 import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
@@ -29,7 +30,7 @@ export function spaceProblems(facts: HealthInput): Finding[] {
   const mapped = mappedBytes(facts.stats);
   const holders = spaceHolders(facts, mapped);
   return [
-    ...(stoppedWrites(facts, holders) ?? lowSpace(facts, holders)),
+    ...(stoppedWrites(facts, holders) ?? lowSpace(facts, holders) ?? lowAfterLoss(facts, holders)),
     ...Object.values(facts.state.bricks).flatMap((brick) => fullBrick(facts, brick, holders)),
     ...reducedCapacities(facts),
     ...throttledWrites(facts),
@@ -90,16 +91,16 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
   ];
 }
 
-function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding[] {
+function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding[] | null {
   const all = [...stats.values()];
   const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
-  const copies = copiesWritable(stats, usualCopies(Object.values(state.volumes)));
+  const copies = copiesWritable(state, stats, usualCopies(Object.values(state.volumes)));
   // A brick's free space is usable only if other bricks have space for the data's other copies.
   const free = copies * writableBytesBy(state, stats, copies);
-  if (used + free === 0) return [];
+  if (used + free === 0) return null;
   const percent = Math.floor((used / (used + free)) * 100);
   const [low] = spaceThresholds;
-  if (percent < low) return [];
+  if (percent < low) return null;
   return [
     {
       code: "space_low",
@@ -107,6 +108,23 @@ function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding
       what: `the cluster is ${percent} % full: ${sizeText(free)} free`,
       sinceMs: 0,
       doing: `it collects garbage more often, which slows sustained writes${holders.what}`,
+      advice: holders.advice,
+      isCause: ["space"],
+    },
+  ];
+}
+
+function lowAfterLoss(facts: HealthInput, holders: SpaceHolders): Finding[] {
+  const shortage = shortageAfterLoss(facts);
+  if (shortage === null) return [];
+  const { name, lackingBytes } = shortage;
+  return [
+    {
+      code: "space_low",
+      subject: "cluster",
+      what: `the cluster is too full to lose ${name}: the other bricks would need ${sizeText(lackingBytes)} more`,
+      sinceMs: 0,
+      doing: `writes go on, but after that loss the rebuild could not end, and they could run out of space${holders.what}`,
       advice: holders.advice,
       isCause: ["space"],
     },

@@ -1,10 +1,10 @@
 import { isHeld } from "../../brick/cluster/cluster-state.ts";
 import { type MirrorRecord, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
+import { backgroundBytes } from "../../brick/cluster/space/background.ts";
 import { inheritedForm } from "../../brick/cluster/volume-codes.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
-import { spaceOf } from "../../brick/volume/attach/space.ts";
 import {
   holderOf,
   identityFault,
@@ -255,7 +255,7 @@ export class Follower {
     const mapped = adopted.length > 0 ? await deps.mappedBytes() : null;
     const heldBytes = adopted.reduce((sum, { branch }) => sum + (mapped?.get(branch) ?? 0), 0);
     const copies = Math.max(1, ...added.map((volume) => volume.copies));
-    const freeBytes = spaceOf(state, { copies }, 0).freeBytes + heldBytes;
+    const freeBytes = backgroundBytes(state, copies) + heldBytes;
     if (newBytes > freeBytes) {
       throw new MirrorFault(
         `the volumes hold ${sizeText(newBytes)}, and only ${sizeText(freeBytes)} fit there; add a brick there`,

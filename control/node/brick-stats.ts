@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { troubleKinds } from "../../brick/backup/worker/store-troubles.ts";
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import { isLasting } from "../../brick/cluster/placement/failure-domain.ts";
 import { writableBytesOn } from "../../brick/cluster/placement/fill-weights.ts";
 import type { KeyService } from "../../brick/crypt/key-service.ts";
 import type { MapService } from "../../brick/map/map-service.ts";
@@ -409,9 +410,22 @@ export function areCopiesMissing(stats: ReadonlyMap<number, BrickStats>): boolea
   return [...stats.values()].some(({ repairShort }) => repairShort > 0);
 }
 
-/** The copies that a write gets now: no more than there are answering bricks that store data. */
-export function copiesWritable(stats: ReadonlyMap<number, BrickStats>, copies: number): number {
-  return Math.min(copies, [...stats.values()].filter((brick) => brick.capacityBytes > 0).length);
+/** The free space of the answering bricks that take data: no spares, and none that are leaving. */
+export function freeBytesByBrick(
+  state: ClusterState,
+  stats: ReadonlyMap<number, BrickStats>,
+): Map<number, number> {
+  const taking = Object.values(state.bricks).filter((it) => isLasting(it) && stats.has(it.number));
+  return new Map(taking.map(({ number }) => [number, stats.get(number)!.freeBytes]));
+}
+
+/** The copies that a write gets now: no more than there are answering bricks that take data. */
+export function copiesWritable(
+  state: ClusterState,
+  stats: ReadonlyMap<number, BrickStats>,
+  copies: number,
+): number {
+  return Math.min(copies, freeBytesByBrick(state, stats).size);
 }
 
 /** How many bytes hosts can still write with `copies` copies, on the bricks that answered. */
@@ -420,8 +434,7 @@ export function writableBytesBy(
   stats: ReadonlyMap<number, BrickStats>,
   copies: number,
 ): number {
-  const free = new Map([...stats].map(([number, { freeBytes }]) => [number, freeBytes]));
-  return writableBytesOn(state, free, copies);
+  return writableBytesOn(state, freeBytesByBrick(state, stats), copies);
 }
 
 /** Sums the mapped bytes over all bricks, by branch (one line of a volume's history). */

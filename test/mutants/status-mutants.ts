@@ -13,7 +13,7 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "a volume with too few bricks looks full",
       file: "control/api/admin/views.ts",
-      text: "copiesWritable(stats, copies)",
+      text: "copiesWritable(state, stats, copies)",
       instead: "copies",
       scenario: "a volume that wants more copies than there are bricks still shows free space",
     },

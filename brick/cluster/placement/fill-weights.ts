@@ -25,8 +25,8 @@ export function writableBytes(freeBytes: readonly number[], copies: number): num
   let rest = free.reduce((sum, bytes) => sum + bytes, 0);
   // Try capping the `taken` largest bricks at x each. Then x = rest / (copies - taken).
   for (let taken = 0; taken < copies && taken < free.length; taken += 1) {
-    const bytes = Math.floor(rest / (copies - taken));
-    if (free[taken]! <= bytes) return bytes;
+    const bytes = rest / (copies - taken);
+    if (free[taken]! <= bytes) return Math.floor(bytes);
     rest -= free[taken]!;
   }
   return 0;

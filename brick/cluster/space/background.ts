@@ -3,14 +3,17 @@ import {
   type BrickRecord,
   brickOf,
   type ClusterState,
+  isReachable,
   type VolumeRecord,
   volumeNamed,
 } from "../cluster-state.ts";
 import { domainsOf, isLasting } from "../placement/failure-domain.ts";
+import { writableBytesOn } from "../placement/fill-weights.ts";
 import { writePlacement } from "../placement/placement.ts";
 import { canTakeWrite } from "../placement/redundancy.ts";
 import { isClosedToHosts } from "../records/mirrors.ts";
 import {
+  freeBytesOf,
   hostsShare,
   isAnyBrickTight,
   mayTake,
@@ -94,6 +97,16 @@ export function mayWriteInBackground(
   const { bricks } = writePlacement(state, volume.copies);
   const open = bricks.filter((brick) => mayTake(brickOf(state, brick), "background"));
   return canTakeWrite(state, volume, open);
+}
+
+/** How many bytes a restore or a resync could still write with this many copies. */
+export function backgroundBytes(state: ClusterState, copies: number): number {
+  const bricks = Object.values(state.bricks).filter(isLasting);
+  const openBytesOf = (brick: BrickRecord) =>
+    Math.max(0, freeBytesOf(brick) - Math.ceil(hostsShare * brick.capacityBytes));
+  const open = new Map(bricks.filter(isReachable).map((it) => [it.number, openBytesOf(it)]));
+  // A cluster with fewer bricks than copies, as a small second site, keeps one on each.
+  return writableBytesOn(state, open, Math.max(1, Math.min(copies, bricks.length)));
 }
 
 /** The bricks to try first if a restore or a resync writes to the volume, and some are tight. */

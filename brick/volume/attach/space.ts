@@ -21,9 +21,9 @@ export function spaceOf(
   for (const brick of Object.values(state.bricks)) {
     const { status, spare } = brick;
     if (status === "removed" || status === "failed" || spare) continue;
-    poolBytes += brick.capacityBytes;
+    poolBytes += status === "draining" ? brick.usedBytes : brick.capacityBytes;
     poolUsedBytes += brick.usedBytes;
-    if (brick.capacityBytes > 0) brickCount += 1;
+    if (brick.capacityBytes > 0 && status !== "draining") brickCount += 1;
     if (brick.status !== "up" || !isReachable(brick)) continue;
     free.set(brick.number, freeBytesOf(brick));
   }

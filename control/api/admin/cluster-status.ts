@@ -1,9 +1,5 @@
-import {
-  type BrickRecord,
-  brickOf,
-  type ClusterState,
-  isReachable,
-} from "../../../brick/cluster/cluster-state.ts";
+import { brickOf, type ClusterState, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { isLasting } from "../../../brick/cluster/placement/failure-domain.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import type { HealthInput } from "../../health/health-input.ts";
 import { jobsOf } from "../../health/jobs.ts";
@@ -136,27 +132,32 @@ function sumOf({ node, stats }: Reports, pick: (stats: BrickStats) => number): n
     .reduce((sum, [, report]) => sum + pick(report), 0);
 }
 
-/** Totals the space. Capacity = used + free + reserve + the unused space of unreachable bricks. */
+/**
+ * Totals the space. Capacity = used + free + reserve + the unused space of unreachable bricks. A
+ * brick that is leaving counts only with the data that it still has.
+ */
 function spaceOf(reports: Reports): Status["space"] {
   const { node, stats } = reports;
   const state = node.control.state();
   const total = (pick: (stats: BrickStats) => number) => sumOf(reports, pick);
-  // Unreachable bricks still have their data, so count them with their last reported usage.
-  const silent = Object.values(state.bricks)
-    .filter(({ number, spare }) => !spare && !stats.has(number))
-    .filter(({ status }) => status === "up" || status === "down" || status === "draining");
-  const ofAll = (pick: (brick: BrickRecord | BrickStats) => number) =>
-    silent.reduce((sum, brick) => sum + pick(brick), total(pick));
+  const sums = { capacityBytes: 0, usedBytes: 0, freeBytes: 0, reserveBytes: 0 };
+  for (const brick of Object.values(state.bricks)) {
+    if (brick.spare || !(isLasting(brick) || brick.status === "draining")) continue;
+    // Unreachable bricks still have their data, so count them with their last reported usage.
+    const space = stats.get(brick.number) ?? { ...brick, freeBytes: 0, reserveBytes: 0 };
+    sums.usedBytes += space.usedBytes;
+    sums.capacityBytes += isLasting(brick) ? space.capacityBytes : space.usedBytes;
+    if (!isLasting(brick)) continue;
+    sums.freeBytes += space.freeBytes;
+    sums.reserveBytes += space.reserveBytes;
+  }
   const copies = usualCopies(Object.values(state.volumes));
   return {
-    capacityBytes: ofAll((brick) => brick.capacityBytes),
-    usedBytes: ofAll((brick) => brick.usedBytes),
-    freeBytes: total((brick) => brick.freeBytes),
+    ...sums,
     writableBytes: writableBytesBy(state, stats, copies),
     copies,
     reclaimableBytes: total((brick) => brick.reclaimableBytes),
     hiddenBytes: total((brick) => brick.hiddenBytes),
-    reserveBytes: total((brick) => brick.reserveBytes),
     writtenBytes: total((brick) => brick.mapped.reduce((sum, [, bytes]) => sum + bytes, 0)),
   };
 }

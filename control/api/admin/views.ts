@@ -82,7 +82,11 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
   return volumes.map((volume) => {
     const { name, formerName, uuid, sizeBytes, copies, readOnly } = volume;
     const usedBytes = mapped.get(volume.branch) ?? 0;
-    writableByCopies[copies] ??= writableBytesBy(state, stats, copiesWritable(stats, copies));
+    writableByCopies[copies] ??= writableBytesBy(
+      state,
+      stats,
+      copiesWritable(state, stats, copies),
+    );
     const allowed = Object.entries(volume.access)
       .map(([host, grant]) => ({ host, ...grantView(grant) }))
       .sort((a, b) => (a.host < b.host ? -1 : 1));

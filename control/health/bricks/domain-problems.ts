@@ -156,7 +156,11 @@ function groupsOf(bricks: readonly BrickRecord[], domainOf: DomainOf): BrickReco
 }
 
 /** The display name of the bricks' failure domain, such as "domain rack1" or "machine node-a". */
-function nameOf(state: ClusterState, [first]: readonly BrickRecord[], domainOf: DomainOf): string {
+export function nameOf(
+  state: ClusterState,
+  [first]: readonly BrickRecord[],
+  domainOf: DomainOf,
+): string {
   const text = domainOf(first!.number);
   return text.startsWith("machine ") ? `machine ${machineName(state, first!)}` : text;
 }

@@ -27,7 +27,7 @@ import {
   notedAt,
   wallOf,
 } from "../health-input.ts";
-import { copyProgress, raiseHindrance } from "../jobs.ts";
+import { copyProgress, raiseHindrance, rebuildHindrance } from "../jobs.ts";
 import { downBricks } from "../safety.ts";
 import { copyLimit } from "./copy-limit.ts";
 
@@ -236,14 +236,11 @@ function missingCopies(facts: HealthInput): Finding[] {
       },
     ];
   }
-  return [
-    {
-      ...common,
-      what: `${counted(stuck, "extent")} of volumes short of copies, which no running brick can provide or store now`,
-      doing: "END tries again every half minute",
-      advice: "start the bricks that are down, or add a brick",
-    },
-  ];
+  const limit = rebuildHindrance(facts) ?? {
+    what: `${counted(stuck, "extent")} of volumes short of copies, which no running brick can provide or store now`,
+    advice: "start the bricks that are down, or add a brick",
+  };
+  return [{ ...common, ...limit, doing: "END tries again every half minute" }];
 }
 
 function blockedCopies(facts: HealthInput): Finding[] {

@@ -69,6 +69,8 @@ export function brickMetrics(parts: {
       const { counters } = map;
       const network = wire()?.stats;
       const { shards, bricks } = control.state();
+      const own = bricks[node.number];
+      const takesData = own === undefined || !(own.spare || own.status === "draining");
       const { branches } = coder.progress();
       const progress = repair.progress();
       return {
@@ -121,7 +123,7 @@ export function brickMetrics(parts: {
         endisk_used_bytes: space.usedBytes,
         endisk_chunks: space.chunkCount,
         endisk_chunk_bytes: space.chunkBytes,
-        endisk_free_bytes: space.freeBytes,
+        endisk_free_bytes: takesData ? space.freeBytes : 0,
         endisk_slot_free_bytes: store.gauge.freeSlotBytes(),
         endisk_reclaimable_bytes: space.reclaimableBytes,
         endisk_hidden_bytes: space.hiddenBytes,

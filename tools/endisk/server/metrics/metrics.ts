@@ -65,7 +65,7 @@ export const metricTable = {
   endisk_used_bytes: ["gauge", "Space used by live data"],
   endisk_chunks: ["gauge", "Chunks stored"],
   endisk_chunk_bytes: ["gauge", "Bytes of the chunks stored"],
-  endisk_free_bytes: ["gauge", "Free space for new data"],
+  endisk_free_bytes: ["gauge", "Free space for new data; 0 on a spare or a draining brick"],
   endisk_slot_free_bytes: ["gauge", "Free slots; they are part of the free space"],
   endisk_reclaimable_bytes: ["gauge", "Garbage on the disk that can be reclaimed"],
   endisk_hidden_bytes: ["gauge", "Reclaimable bytes in partly overwritten chunks"],
