@@ -70,6 +70,9 @@ export class SegmentFiles {
   /** How often each segment's file has found no space. */
   readonly #refusals = new Map<number, number>();
   #useCount = 0;
+  #userCount = 0;
+  #isClosing = false;
+  #onUnused = () => {};
   #readCount = 0;
 
   constructor(disk: Disk) {
@@ -164,8 +167,10 @@ export class SegmentFiles {
     action: (file: DiskFile) => Promise<T>,
     { create = false, passing = false }: UseOptions = {},
   ): Promise<T> {
+    if (this.#isClosing) return new Promise(() => {});
     const open = this.#acquire(segment, create, passing);
     open.users += 1;
+    this.#userCount += 1;
     try {
       return await action(open.opened ?? (await open.file));
     } catch (error) {
@@ -173,6 +178,8 @@ export class SegmentFiles {
       throw error;
     } finally {
       open.users -= 1;
+      this.#userCount -= 1;
+      if (this.#userCount === 0) this.#onUnused();
       if (open.isClosing) closeIfUnused(open);
     }
   }
@@ -290,7 +297,12 @@ export class SegmentFiles {
     closeIfUnused(open);
   }
 
+  /** Waits for the uses in progress. Later ones never begin. */
   async closeAll(): Promise<void> {
+    this.#isClosing = true;
+    const unused = Promise.withResolvers<void>();
+    this.#onUnused = unused.resolve;
+    if (this.#userCount > 0) await unused.promise;
     for (const [handle, open] of this.#open) {
       assert(open.users === 0, "a segment file is in use at close");
       this.#open.delete(handle);

@@ -107,6 +107,7 @@ export class Calls {
   /** The newest boot number seen from each brick. */
   readonly #boots = new NumberMap<number>();
   #deadlineTimer: TimerHandle | null = null;
+  #isClosed = false;
 
   constructor(platform: Platform, self: BrickNumber | null = null, levels = ownLevels) {
     this.#platform = platform;
@@ -218,6 +219,11 @@ export class Calls {
     this.#platform.network.send(to, { type: kind.type, request: 0, reply: false, boot: 0, body });
   }
 
+  /** Drops all further requests and replies, also those that this brick sends to itself. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
   #isTooNew({ type, level }: MessageKind): boolean {
     return (this.#levels.messages.get(type) ?? level) > this.level;
   }
@@ -230,7 +236,7 @@ export class Calls {
   }
 
   #receive(from: BrickNumber, message: Message): void {
-    if (this.isIgnored?.(from)) return;
+    if (this.#isClosed || this.isIgnored?.(from)) return;
     const received = new Received(message.body, message.release ?? null, message.localBody ?? null);
     const { boot } = message;
     if (boot > (this.#boots.get(from) ?? 0)) this.#boots.set(from, boot);

@@ -15,6 +15,7 @@ export class FatalKv implements Kv {
   readonly #platform: Platform;
   readonly #kv: Kv;
   #started = false;
+  #isClosed = false;
 
   constructor(platform: Platform, kv: Kv) {
     this.#platform = platform;
@@ -75,16 +76,22 @@ export class FatalKv implements Kv {
   }
 
   close(): Promise<void> {
+    this.#isClosed = true;
     return this.#kv.close();
   }
 
+  /** Never ends once the store closes, because the caller would go on to use it. */
   async #actLater<T>(act: () => Promise<T>): Promise<T> {
     try {
-      return await act();
+      const result = await act();
+      if (!this.#isClosed) return result;
     } catch (error) {
-      if (this.#started) this.#platform.crash(error);
-      throw error;
+      if (!this.#isClosed) {
+        if (this.#started) this.#platform.crash(error);
+        throw error;
+      }
     }
+    return new Promise(() => {});
   }
 
   #act<T>(act: () => T, isNoFault: (error: unknown) => boolean = () => false): T {

@@ -15,6 +15,7 @@ import { DiskProbe } from "../../brick/metrics/disk-probe.ts";
 import { LoopDelay } from "../../brick/metrics/loop-delay.ts";
 import type { Inquiries, Platform } from "../../brick/platform/platform.ts";
 import type { SiteNetwork } from "../../brick/platform/site-network.ts";
+import { StoppableClock } from "../../brick/platform/stoppable-clock.ts";
 import { TimeShare } from "../../brick/platform/time-share.ts";
 import { TraceRing } from "../../brick/platform/trace-ring.ts";
 import type { Trace } from "../../brick/platform/traces.ts";
@@ -167,7 +168,7 @@ type Storage = Awaited<ReturnType<typeof openStorage>>;
 type Started = ReturnType<typeof startServices>;
 
 export interface BrickNode
-  extends Readonly<Omit<Storage, "keyring" | "cut"> & Started["services"]> {
+  extends Readonly<Omit<Storage, "keyring" | "cut" | "stopTimers"> & Started["services"]> {
   readonly number: BrickNumber;
   readonly control: Control;
   readonly secrets: ClusterSecrets;
@@ -198,7 +199,11 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   let started: Started | null = null;
   const services = (): Service[] => Object.values(started?.services ?? {});
 
-  const { keyring, cut, ...storage } = await openStorage(machine, options, () => control);
+  const { keyring, cut, stopTimers, ...storage } = await openStorage(
+    machine,
+    options,
+    () => control,
+  );
   const { platform, calls, guard, links, relay, map, store } = storage;
   const refill = new Refill(store.superblock);
   const loopDelay = new LoopDelay(platform.clock, platform.trace);
@@ -250,7 +255,9 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   const { gc, heal, pins, lossCheck } = started;
   const closeOrder: [string, Service][] = [
     ...Object.entries(started.services).reverse(),
-    ...Object.entries({ control, guard, links, relay, loopDelay, heal, gc, map, store }),
+    ...Object.entries({ control, guard, links, relay, loopDelay, heal, gc, map }),
+    // Messages and timers are all that starts work, so from here on the store is left alone.
+    ...Object.entries({ calls, timers: { close: stopTimers }, store }),
   ];
   const node: BrickNode = {
     ...storage,
@@ -281,7 +288,8 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
 /** Opens the store, the map and the keys under a new boot number, and then the network. */
 async function openStorage(machine: Platform, options: NodeOptions, control: () => Control | null) {
   const { self, build = releaseVersion, levels = ownLevels, memory = unbounded } = options;
-  const { clock } = machine;
+  // Only the store has the machine's own clock, because it closes after all other timers have ended.
+  const clock = new StoppableClock(machine.clock);
   const address = options.addresses.peer;
   const areBothUp = (peer: BrickNumber) =>
     control()?.leaseValid(clock.nowMs()) === true && isReachable(brickOf(control()!.state(), peer));
@@ -293,10 +301,11 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
   const { links, inquiries } = watchLinks(options, clock, trace, control);
   const guard = new LineageGuard({ ...options, platform: machine, inquiries, address, control });
   const relay = new Relay({ clock, trace, network: guard, links, self, areBothUp });
-  const platform: Platform = { ...machine, network: relay, trace };
+  const platform: Platform = { ...machine, clock, network: relay, trace };
   const calls = new Calls(platform, self, levels);
   const map = new MapService(platform, calls, self, memory.parts);
-  const store = await Store.open(platform, {
+  const storePlatform = { ...platform, clock: machine.clock };
+  const store = await Store.open(storePlatform, {
     ...options,
     participants: [map.log],
     memory: memory.parts,
@@ -329,11 +338,16 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
     store,
     keyring,
     cut,
+    stopTimers: () => clock.stop(),
   };
 }
 
 /** Starts everything that needs the cluster state. */
-function startServices(storage: Omit<Storage, "cut">, control: Control, options: NodeOptions) {
+function startServices(
+  storage: Omit<Storage, "cut" | "stopTimers">,
+  control: Control,
+  options: NodeOptions,
+) {
   const { platform, workers, calls, map, store, keyring, memory } = storage;
   const { secrets, random } = options.keys;
   const clusterSecret = () => secrets.current;
