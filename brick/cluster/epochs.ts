@@ -47,6 +47,11 @@ export function isCheckDue(state: ClusterState, self: BrickNumber, boot: number)
   return state.gc.isChecking === true && mayKeepMarks(state, self, boot);
 }
 
+/** Whether the epoch does without this shard, which must then send no marks (garbage.md). */
+export function isSkipped({ gc }: ClusterState, shard: number): boolean {
+  return gc.skipped?.shards[shard] !== undefined;
+}
+
 /** Numbers the passes over the map: each epoch has one, and a second one if a brick is doubted. */
 export function markPassOf({ gc, gcEpoch }: ClusterState): number {
   return 2 * gcEpoch + (gc.doubted === undefined ? 0 : 1);

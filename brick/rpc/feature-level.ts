@@ -28,6 +28,7 @@ export const ownLevels: FeatureLevels = {
   newest: 2,
   messages: new Map(),
   commands: new Map([
+    ["skipShards", 2],
     ["fenceSiteBricks", 2],
     ["noteFallback", 2],
   ]),

@@ -23,7 +23,8 @@ interface CheckpointDeps {
   readonly segments: SegmentTable;
   readonly indexSpace: IndexSpace;
   readonly participants: readonly StoreParticipant[];
-  readonly scrub: Pick<StoreParticipant, "collect">;
+  /** Parts that only add rows of their own. */
+  readonly upkeep: () => readonly Pick<StoreParticipant, "collect">[];
   readonly memory: MemoryParts;
   readonly counters: { checkpoints: number };
   readonly superblock: { readonly slotGeneration: number };
@@ -111,7 +112,7 @@ export class Checkpoints {
 
   /** Writes the state as of now, although encoding it takes several turns. */
   #begin(boundary: LogBoundary): void {
-    const { log, index, segments, participants, scrub, counters } = this.#deps;
+    const { log, index, segments, participants, upkeep, counters } = this.#deps;
     assert(!this.#isInProgress, "only one checkpoint runs at a time");
     assert(boundary.position >= this.coveredPosition, "checkpoints never move backwards");
     this.#isRequested = false;
@@ -123,7 +124,7 @@ export class Checkpoints {
     const head = { key: checkpointKvKey, value: encodeCheckpoint({ ...boundary, ...totals }) };
     const number = this.#lastNumber + 1;
     const rows = changedRows(segments, boundary);
-    const changes = [index, scrub, ...participants].map((part) => part.collect());
+    const changes = [index, ...upkeep(), ...participants].map((part) => part.collect());
     this.#encodeChanges(
       inTurn([...changes, rows.map(rowChange), checkpointNumberChanges(number), [head]]),
       new BatchEncoder(),

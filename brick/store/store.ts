@@ -13,7 +13,7 @@ import { Checkpoints, type LastCheckpoint } from "./checkpoints.ts";
 import { ChunkStore } from "./chunk-store.ts";
 import { FatalKv } from "./fatal-kv.ts";
 import { ChunkIndex, keyName } from "./index/chunk-index.ts";
-import { chunkEntry } from "./index/store-keys.ts";
+import { chunkEntry, sparedKvKey } from "./index/store-keys.ts";
 import { findShortFiles, LostFiles } from "./lost-files.ts";
 import { MapRecordWriter } from "./map-record-writer.ts";
 import { ChunkReads } from "./reads/chunk-reads.ts";
@@ -240,7 +240,7 @@ export class Store {
         ...logParts,
         indexSpace,
         participants,
-        scrub,
+        upkeep: () => [scrub, this.protection],
         memory,
         counters,
         superblock,
@@ -270,7 +270,12 @@ export class Store {
     const noteChange = () => this.#checkpoints.checkDueSoon();
     const mayChange = () =>
       !this.postponesCheckpoints || index.dirtyCount < memory.changedChunksMax;
-    const protection = new Protection({ index, mayChange, noteChange });
+    const protection = new Protection({
+      index,
+      mayChange,
+      noteChange,
+      stored: kv.get(sparedKvKey),
+    });
     this.protection = protection;
     const mayGrow = () => !this.isFileSystemFull;
     const markFile = { disk: platform.disk, memoryBytes: memory.markBytes, mayGrow };

@@ -67,7 +67,11 @@ test("a GC epoch begins only after the previous one has finished, and finishes o
 
 test("a GC epoch begins on a brick's request, and ends when all shards finish marking", () => {
   const cluster = new TestCluster(3, 2);
-  const timing = { gcEveryMs: 1000, gcUrgentEveryMs: 10 };
+  const timing = {
+    gcEveryMs: 1000,
+    gcUrgentEveryMs: 10,
+    transferAfterMs: Number.POSITIVE_INFINITY,
+  };
   const seen = { nowMs: 0, timing, marked: new Set<number>(), checks: new Map(), garbage: [] };
   const wanted = [{ wantedEpoch: 2, urgent: false }];
   assert.equal(planGc(cluster.state, seen), null);

@@ -4,6 +4,20 @@ import { inFile, type Mutant } from "./mutant.ts";
 export const releaseMutants: readonly Mutant[] = [
   ...inFile("brick/store/upkeep/release.test.ts", [
     {
+      name: "release: a brick that may have missed a skipped shard's claim keeps its owners",
+      file: "brick/store/upkeep/marks.ts",
+      text: "protection.obeysReleases ? marked : noOwner",
+      instead: "marked",
+      scenario: "the first sweep without a shard's marks shares every chunk that the shard may name",
+    },
+    {
+      name: "release: a shared chunk is swept without the marks of a skipped shard",
+      file: "brick/store/upkeep/marks.ts",
+      text: "skippedSince > 0 && entry.owner === noOwner",
+      instead: "skippedSince < 0",
+      scenario: "later sweeps without a shard's marks neither drop a shared chunk, nor give it an owner",
+    },
+    {
       name: "release: any chunk that is not shared is dropped",
       file: "brick/store/upkeep/marks.ts",
       text: "entry.owner === chunk.owner && ",

@@ -12,6 +12,18 @@ export interface GcRecord {
   readonly isChecking?: true;
   /** The bricks whose check has not passed. The shards mark the records that name them again. */
   readonly doubted?: readonly BrickNumber[];
+  /** Present while epochs end without the marks of some shards. */
+  readonly skipped?: SkippedShards;
+}
+
+/** Shards that cannot mark. Bricks spare every chunk that these may name. */
+export interface SkippedShards {
+  /** The first epoch without their marks. */
+  readonly since: number;
+  /** By shard: its view, and the absences of its primary. A shard that has served has others. */
+  readonly shards: { readonly [shard: string]: readonly [view: number, absences: number] };
+  /** The bricks that records of these shards may list without a claim (`mayGetReleases`). */
+  readonly unclaimed: readonly BrickNumber[];
 }
 
 /** Tracks when the space of a destroyed volume, or of dropped recovery points, should be free. */

@@ -30,6 +30,8 @@ import type { KvChange } from "../../platform/platform.ts";
  *
  * The scrub's position. Key: 0x03 0x04. Value, 16 bytes:
  *   version[1] = 1, zero[3], segment[4], segment epoch[4], offset in the segment[4]
+ *
+ * `Protection.sparedSince`, unless it is 0. Key: 0x03 0x05. Value: the GC epoch[8]
  */
 export const kvPrefix = { chunk: 1, map: 2, store: 3 } as const;
 
@@ -144,6 +146,7 @@ export function decodeChunkEntry(bytes: Buffer, at = 0, endAt = bytes.length): C
 
 export const checkpointKvKey = Buffer.from([kvPrefix.store, 1]);
 const checkpointBytes = 48;
+export const sparedKvKey = Buffer.from([kvPrefix.store, 5]);
 
 /**
  * The log position that a checkpoint covers, and the count and total size of chunks at that time.

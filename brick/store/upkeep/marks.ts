@@ -1,6 +1,6 @@
 import { assert } from "../../assert.ts";
 import { chunkKeyBytes } from "../../chunk/key.ts";
-import { noOwner, type OwnedKey } from "../../chunk/owner.ts";
+import { noOwner, type OwnedKey, type Owner } from "../../chunk/owner.ts";
 import { visitPairs } from "../../platform/kv-batch.ts";
 import type { Kv } from "../../platform/platform.ts";
 import { KiB } from "../../sizes.ts";
@@ -179,24 +179,29 @@ export class Marks {
   /**
    * Drops the chunks that have no mark in `epoch`, and were last protected before `before`. Call it
    * only when that epoch has ended. It sees the index as of the last checkpoint.
+   *
+   * With `skippedSince`, some shards have sent no marks. The first such sweep drops nothing, and
+   * makes every chunk shared that they may name. Later ones leave shared chunks alone.
    */
   async sweep(
-    { epoch, before }: { epoch: number; before: number },
+    { epoch, before, skippedSince = 0 }: { epoch: number; before: number; skippedSince?: number },
     pace: PassPace,
     isPinned: (name: string) => boolean,
   ): Promise<boolean> {
     const { index, protection, counters, noteChange } = this.#deps;
     const round = this.#checkedRound(epoch);
     if (round === undefined) return false;
+    const isSparing = skippedSince > protection.sparedSince;
     for (let range = 0; range < round.file.rangeCount; range += 1) {
       const table = await this.#load(round, range);
       if (table === null) return this.#end(round);
       const isWhole = await this.#scan(round, range, pace, (key, stored) => {
         const slot = table.find(key);
+        if (isSparing) return this.#spare(key, stored, slot < 0 ? noOwner : table.ownerOf(slot));
         if (slot >= 0 && (stored.owner !== noOwner || table.ownerOf(slot) === noOwner)) return;
         const name = keyName(key);
         const entry = index.findStored(name, stored);
-        if (entry === null) return;
+        if (entry === null || (skippedSince > 0 && entry.owner === noOwner)) return;
         if (slot >= 0) return protection.restoreOwner(name, entry, table.ownerOf(slot), before);
         if (protection.isProtectedSince(before, entry) || isPinned(name)) return;
         assert(round.stage === "checked", "only complete, checked marks decide what is garbage");
@@ -208,8 +213,18 @@ export class Marks {
       if (!isWhole) return false;
     }
     protection.noteSwept(before);
+    if (isSparing) protection.sparedSince = skippedSince;
     this.#end(round);
     return true;
+  }
+
+  /** A chunk keeps its owner only if that has marked it, and no other claim can be missing here. */
+  #spare(key: Buffer, stored: ChunkEntry, marked: Owner): void {
+    const { index, protection } = this.#deps;
+    const name = keyName(key);
+    const entry = index.findStored(name, stored);
+    if (entry !== null)
+      protection.noteMarks(name, entry, protection.obeysReleases ? marked : noOwner);
   }
 
   /**

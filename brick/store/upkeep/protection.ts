@@ -1,9 +1,13 @@
 import { noOwner, type OwnedKey, type Owner, ownerAfterClaim } from "../../chunk/owner.ts";
+import { readUint64, writeUint64 } from "../../memory/uint64.ts";
+import type { KvChange } from "../../platform/platform.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
-import { type ChunkEntry, gcEpochMask } from "../index/store-keys.ts";
+import { type ChunkEntry, gcEpochMask, sparedKvKey } from "../index/store-keys.ts";
 
 interface ProtectionDeps {
   readonly index: ChunkIndex;
+  /** What the last checkpoint has stored of `collect`. */
+  readonly stored?: Buffer | undefined;
   /** False while checkpoints are postponed and changed entries have used up their memory. */
   mayChange(): boolean;
   /** An entry has changed without a write to the log, so a checkpoint may be due. */
@@ -21,6 +25,13 @@ interface ProtectionDeps {
  * corrected the owners (docs/internals/release.md).
  */
 export class Protection {
+  /**
+   * The `SkippedShards.since` for which every chunk that those shards may name is shared here, or 0.
+   * It becomes durable in the same checkpoint as the last of these chunks.
+   */
+  sparedSince: number;
+  /** The `SkippedShards.since` of shards that may list this brick without a claim, or 0. */
+  unclaimedSince = 0;
   readonly #deps: ProtectionDeps;
   /** The newest epoch that this brick has heard of, from the cluster state or from a peer. */
   #clock = 0;
@@ -33,11 +44,22 @@ export class Protection {
     this.#deps = deps;
     // An empty store has no claim to forget.
     this.#markedBefore = deps.index.count === 0 ? 0 : -1;
+    this.sparedSince = deps.stored?.length === 8 ? readUint64(deps.stored, 0) : 0;
+  }
+
+  /** What a checkpoint stores. */
+  collect(): KvChange[] {
+    if (this.sparedSince === 0) return [];
+    const value = Buffer.alloc(8);
+    writeUint64(value, this.sparedSince, 0);
+    return [{ key: sparedKvKey, value }];
   }
 
   /** Whether the index knows of every claim, and can take further changes. */
   get obeysReleases(): boolean {
-    return this.#unrecordedIn < this.#markedBefore && this.#deps.mayChange();
+    const knowsClaims =
+      this.#unrecordedIn < this.#markedBefore && this.unclaimedSince <= this.sparedSince;
+    return knowsClaims && this.#deps.mayChange();
   }
 
   /** Call after a whole sweep of the chunks that were last protected before this epoch. */

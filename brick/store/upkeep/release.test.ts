@@ -40,6 +40,8 @@ async function holding(owner: Owner, { restarted = false, damaged = false } = {}
   });
   return {
     memory,
+    protection,
+    ownerNow: () => index.find(key)?.owner,
     claim: (by: Owner) => protection.protectMany([{ key, owner: by }]),
     mark: (...owners: Owner[]) =>
       marks.take(
@@ -47,7 +49,8 @@ async function holding(owner: Owner, { restarted = false, damaged = false } = {}
         owners.map((by) => ({ key, owner: by })),
       ),
     check: () => marks.check(epoch, pace),
-    sweep: () => marks.sweep({ epoch, before: epoch - 1 }, pace, () => false),
+    sweep: (skippedSince = 0) =>
+      marks.sweep({ epoch, before: epoch - 1, skippedSince }, pace, () => false),
     /** Whether the chunk is gone afterwards. */
     release: (by: Owner, ...pinned: string[]) => {
       marks.release(epoch, [{ key, owner: by }], new Set(pinned));
@@ -64,6 +67,35 @@ test("only its owner's release drops a chunk, and not while an entry in flight n
   );
   assert.ok(release(ada));
   assert.equal((await holding(noOwner)).release(noOwner), false);
+});
+
+test("the first sweep without a shard's marks shares every chunk that the shard may name", async () => {
+  const cases = [
+    ["marked by its owner", ada],
+    ["unmarked", noOwner],
+    ["restarted", noOwner],
+    ["listed without a claim", noOwner],
+  ] as const;
+  for (const [how, owner] of cases) {
+    const brick = await holding(ada, { restarted: how === "restarted" });
+    if (how === "listed without a claim") brick.protection.unclaimedSince = 3;
+    if (how !== "unmarked") await brick.mark(ada);
+    assert.ok(await brick.check());
+    assert.ok(await brick.sweep(3));
+    assert.equal(brick.ownerNow(), owner, how);
+    assert.equal(brick.release(ada), owner === ada, how);
+  }
+});
+
+test("later sweeps without a shard's marks neither drop a shared chunk, nor give it an owner", async () => {
+  for (const isMarked of [false, true]) {
+    const brick = await holding(noOwner);
+    brick.protection.sparedSince = 3;
+    if (isMarked) await brick.mark(ada);
+    assert.ok(await brick.check());
+    assert.ok(await brick.sweep(3));
+    assert.equal(brick.ownerNow(), noOwner);
+  }
 });
 
 test("after a restart, releases are ignored until a sweep has ended", async () => {

@@ -171,6 +171,8 @@ export class Gc {
   onState(state: ClusterState): void {
     const { store, self } = this.#deps;
     store.protection.advanceTo(state.gcEpoch);
+    const { skipped } = state.gc;
+    store.protection.unclaimedSince = skipped?.unclaimed.includes(self) ? skipped.since : 0;
     store.marks.mayKeep = mayKeepMarks(state, self, store.superblock.boot);
     this.#ledger.onState(state);
     const release = this.#seen && releaseBetween(this.#seen, state);
@@ -184,6 +186,8 @@ export class Gc {
       const phase = state.gc.marked === state.gcEpoch ? "marked" : running;
       this.#deps.platform.trace("gc.phase", { phase, epoch: state.gcEpoch });
     }
+    // The sooner a sweep has spared the chunks of skipped shards, the less garbage is among them.
+    if (this.#seen && this.#seen.gc.skipped?.since !== skipped?.since) this.#reclaim(state.gcEpoch);
     this.#seen = state;
     if (release === "deleted") this.#pastSpace.noteChange();
     if (release === "brief") this.#demand.noteLeftovers();

@@ -1,7 +1,7 @@
 import { assert } from "../../assert.ts";
 import { type ChunkMarks, chunkMarkMessage, markKeysMax } from "../../chunk/mark-messages.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
-import { isDoubted, isSteady, markPassOf, markSourceOf } from "../../cluster/epochs.ts";
+import { isDoubted, isSkipped, isSteady, markPassOf, markSourceOf } from "../../cluster/epochs.ts";
 import { chunksOf } from "../../map/messages/entry.ts";
 import { isReleased } from "../../map/replica/grain-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
@@ -139,7 +139,11 @@ export class MarkWalk {
         const state = deps.state();
         return state.gc.marked < state.gcEpoch && !deps.isClosed() ? `${markPassOf(state)}` : null;
       },
-      mayRun: (replica) => isLeadConfirmed(replica) && !deps.state().gc.isChecking,
+      mayRun: (replica) =>
+        isLeadConfirmed(replica) &&
+        this.#unread.isSettled(replica) &&
+        !deps.state().gc.isChecking &&
+        !isSkipped(deps.state(), replica.shard),
       visit: (page) => deps.untilDone(this.#visit(this.#markingOf(page))),
       urgency: deps.urgency,
     });

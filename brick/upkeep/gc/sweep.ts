@@ -76,7 +76,7 @@ export class Sweeper {
 
   async #sweep(): Promise<boolean> {
     const { store, self } = this.#deps;
-    const { marked } = this.#deps.state().gc;
+    const { marked, skipped } = this.#deps.state().gc;
     const before = this.dropBefore();
     if (marked <= this.sweptEpoch || before === null || store.postponesCheckpoints) return false;
     this.#deps.platform.trace("gc.sweeping", { epoch: marked });
@@ -92,7 +92,8 @@ export class Sweeper {
       if (store.postponesCheckpoints) return false;
       return sweepBefore(this.#deps.state(), self, store.superblock.boot) !== null;
     });
-    const isDone = await store.marks.sweep({ epoch: marked, before }, pace, (name) => {
+    const round = { epoch: marked, before, skippedSince: skipped?.since ?? 0 };
+    const isDone = await store.marks.sweep(round, pace, (name) => {
       // A restart or a recovery needs these bytes, even if later views have dropped the entries.
       pinned ??= pendingChunkNames(this.#deps.replicas());
       return pinned.has(name);

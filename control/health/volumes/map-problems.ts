@@ -65,7 +65,7 @@ function unavailable(facts: HealthInput): Finding[] {
   let advice = "wait briefly; if it persists, read the logs of the bricks";
   if (needed.length > 0) advice = `start ${bricksText(needed)} again`;
   else if (doomed.length > 0) {
-    advice = `if it persists, what the remaining bricks hold is not enough: restore ${listText(names, volumesNamedMax)} from backups as new volumes, or save what is left with \`endisk rescue\`, and destroy the old ones soon, as they keep garbage from being collected; see docs/guides/disaster-recovery.md`;
+    advice = `if it persists, what the remaining bricks hold is not enough: restore ${listText(names, volumesNamedMax)} from backups as new volumes, or save what is left with \`endisk rescue\`, and destroy the old ones to free their space; see docs/guides/disaster-recovery.md`;
   }
   const outlook =
     doomed.length > 0

@@ -155,7 +155,7 @@ test("an epoch does not end by a count of marked shards from before a shard was 
   const cluster = new Growing(3);
   cluster.serve(1, 1);
   cluster.ok({ type: "beginGc", expect: 0 });
-  const timing = { gcEveryMs: 0, gcUrgentEveryMs: 0 };
+  const timing = { gcEveryMs: 0, gcUrgentEveryMs: 0, transferAfterMs: Number.POSITIVE_INFINITY };
   const plan = (count: number) =>
     planGc(cluster.state, {
       nowMs: 0,

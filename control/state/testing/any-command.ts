@@ -232,6 +232,7 @@ const examples: Examples = {
   ],
   markDamaged: [{ type: "markDamaged", shard: 0, view: 1, brick: 1 }],
   beginGc: [{ type: "beginGc", expect: 0 }],
+  skipShards: [{ type: "skipShards", expect: 0, shards: [0] }],
   checkGc: [{ type: "checkGc", epoch: 1, shards: 4 }],
   recheckGc: [{ type: "recheckGc", epoch: 1, doubted: [2] }],
   beginFlattening: [{ type: "beginFlattening", uuid: exampleVolume.uuid }],

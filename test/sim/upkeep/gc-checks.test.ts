@@ -69,7 +69,7 @@ class Rounds {
 
   /** Lets the leader act on the reports, and returns what it did. */
   lead(checks: Map<number, boolean>, marked = new Set<number>()): string | undefined {
-    const timing = { gcEveryMs: 0, gcUrgentEveryMs: 0 };
+    const timing = { gcEveryMs: 0, gcUrgentEveryMs: 0, transferAfterMs: Number.POSITIVE_INFINITY };
     const seen = { nowMs: 0, timing, marked, checks, garbage: [] };
     const command = planGc(this.state, seen);
     if (command !== null) this.command(command);

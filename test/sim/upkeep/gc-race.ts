@@ -471,7 +471,7 @@ export class GcRace {
     const command = this.#rules.planGc(state, {
       checks,
       nowMs: this.#tick,
-      timing: { gcEveryMs: 0, gcUrgentEveryMs: 0 },
+      timing: { gcEveryMs: 0, gcUrgentEveryMs: 0, transferAfterMs: Number.POSITIVE_INFINITY },
       marked,
       garbage: [{ wantedEpoch: state.gcEpoch + 1, urgent: true }],
     });
