@@ -84,6 +84,10 @@ export interface BrickCondition {
   readonly deviceClass?: DeviceClass;
   /** The brick has announced a planned stop. Once it is down, only a new boot brings it up. */
   readonly isStopping?: true;
+  /** The brick has stopped itself for an error of its disk. */
+  readonly hasFailedDisk?: true;
+  /** The cluster time at which its rebuild began. Absent once the brick is back. */
+  readonly rebuildSinceMs?: number;
   readonly impairment?: Impairment;
   /** The brick is up and impaired, and writes go on without it (placement/bypass.ts). */
   readonly isBypassed?: true;

@@ -134,7 +134,7 @@ export interface ClusterState {
 }
 
 /**
- *     joining ──first keepalive──▶ up ◀──keepalive── down ──permanentAfter──▶ failed ──▶ (removed)
+ *     joining ──first keepalive──▶ up ◀──keepalive── down ──rebuilt, a day──▶ failed ──▶ (removed)
  *                                  up ──lease ended──▶ down
  *                                  up ──drain──▶ draining ──nothing left──▶ removed
  *
@@ -181,8 +181,8 @@ export interface BrickRecord extends BrickCondition {
   /** The brick has far more free space than the others, and rebalancing fills it. */
   readonly rebalancing: boolean;
   /**
-   * The brick is draining or lost, and some of its data has not been copied elsewhere yet. A lost
-   * brick may be removed before that is done.
+   * The brick is draining, being rebuilt or lost, and some of its data has not been copied
+   * elsewhere yet. A lost brick may be removed before that is done.
    */
   readonly moving: boolean;
   /** The brick's last health report in this boot. */

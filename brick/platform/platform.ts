@@ -212,6 +212,8 @@ export interface Network {
    * when its machine loses power. It is a hint, on which safety must not rest.
    */
   isDisconnected?(peer: BrickNumber): boolean;
+  /** Hands the queued messages to the kernel at once, because the process is about to end. */
+  flush?(): void;
 }
 
 /**

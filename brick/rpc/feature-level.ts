@@ -31,6 +31,8 @@ export const ownLevels: FeatureLevels = {
     ["skipShards", 2],
     ["fenceSiteBricks", 2],
     ["noteFallback", 2],
+    ["beginRebuild", 2],
+    ["noteDiskFailure", 2],
   ]),
 };
 

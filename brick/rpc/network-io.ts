@@ -215,6 +215,10 @@ class TcpNetwork implements RealNetwork {
     }
   }
 
+  flush(): void {
+    for (const peer of this.#unflushed) this.#flushPeer(peer);
+  }
+
   onMessage(receiver: (from: BrickNumber, message: Message) => void): void {
     assert(this.#receiver === null, "the receiver is set once");
     this.#receiver = receiver;

@@ -1,12 +1,13 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
+import type { AbsenceTiming } from "../membership/absence.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import type { EventKind } from "../state/event-kinds.ts";
 import type { EventLog } from "../state/events.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /** The cluster's condition as one brick gathered it. Problems and jobs are derived from this. */
-export interface HealthInput {
+export interface HealthInput extends AbsenceTiming {
   readonly state: ClusterState;
   readonly events: EventLog;
   /** The reports of the bricks that answered, by brick number. */
@@ -14,7 +15,6 @@ export interface HealthInput {
   /** The wall-clock time on the gathering brick, taken after all `stats` had arrived. */
   readonly wallMs: number;
   readonly build: string;
-  readonly permanentAfterMs: number;
   readonly transferAfterMs: number;
 }
 

@@ -8,9 +8,9 @@ export const problemTable = {
   data_in_doubt: ["warning", "After damage or a loss, END checks that all data have a copy."],
   brick_down: [
     "warning",
-    "A brick is down or stopped. After a day, by default, it counts as lost.",
+    "A brick is down or stopped. Its copies are rebuilt if it stays so, or if its disk has failed.",
   ],
-  brick_failed: ["warning", "A brick counts as lost, and its copies are being rebuilt."],
+  brick_failed: ["warning", "A brick counts as lost. Its copies have been rebuilt, or are being."],
   brick_removed: ["warning", "A lost brick was removed, and its copies are being rebuilt."],
   brick_draining: ["info", "A brick is being drained, is drained, or cannot be drained."],
   brick_joining: ["info", "A brick has joined, but has not contacted the cluster yet."],

@@ -200,7 +200,8 @@ const cases: readonly Case[] = [
     broken: (well) => downFor(without(well, 3), 90_000),
     agoMs: 90_000,
     what: /^brick 3 is down$/,
-    doing: /if it stays down for another 23 h 58 min, its copies are rebuilt on other bricks$/,
+    doing:
+      /if it stays down for another 28 min, its copies are rebuilt on other bricks \(END waits 30 min for a silent brick\)$/,
     advice:
       /start it again, by .*`endisk brick --data DIR`; .* come back: `endisk brick remove 3 --lost`$/,
   },

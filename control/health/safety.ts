@@ -19,6 +19,7 @@ import { areTogether } from "../../brick/cluster/placement/failure-domain.ts";
 import { mayHoldChunks } from "../../brick/cluster/placement/placement.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
+import { isRebuilt } from "../state/bricks/brick-commands.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
 import { isDamaged, liveMembers } from "../state/shards/shard-commands.ts";
 import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
@@ -170,10 +171,11 @@ const uncounted = {
   isFinal: false,
 };
 
-/** The bricks that may hold chunks. Spares and bricks that have never started hold none. */
+/** The bricks that may hold needed chunks: no spares, and none that is rebuilt or never started. */
 export function dataBricks({ bricks }: ClusterState): BrickRecord[] {
   return Object.values(bricks).filter(
-    (brick) => mayHoldChunks(brick) && brick.status !== "joining" && !brick.spare,
+    (brick) =>
+      mayHoldChunks(brick) && brick.status !== "joining" && !brick.spare && !isRebuilt(brick),
   );
 }
 

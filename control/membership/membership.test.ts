@@ -151,6 +151,9 @@ test("a brick down for permanentAfterMs fails, and must discard its replicas to 
   const since = cluster.state.bricks[2]!.downSinceMs;
   const tracker = createTracker(defaultTiming, 0, nobody);
   recordKeepalive(tracker, 1, keepalive(1, 1), 0);
+  cluster.ok({ type: "beginRebuild", number: 2 });
+  assert.deepEqual(check(tracker, cluster, 0, since + 9 * day), [], "it is not rebuilt yet");
+  cluster.ok({ type: "dataMoved", number: 2 });
   assert.deepEqual(check(tracker, cluster, 0, since + day - 1), []);
   const failed = check(tracker, cluster, 0, since + day);
   assert.deepEqual(failed, [{ type: "brickFailed", number: 2 }]);

@@ -20,6 +20,7 @@ import { removedForGood, storeRefusal } from "../state/bricks/brick-commands.ts"
 import type { Command } from "../state/commands.ts";
 import { mayHaveLostPower } from "../state/hosts/unit-commands.ts";
 import { isDamaged } from "../state/shards/shard-commands.ts";
+import { type AbsenceTiming, absenceCommand } from "./absence.ts";
 import { isRaiseDeferred, looksComplete, looksDrained } from "./drained.ts";
 import type { Keepalive, ShardStatus } from "./keepalive.ts";
 import { nextQuiescence, type Quiescence } from "./quiescence.ts";
@@ -31,7 +32,7 @@ import { hasBecomeShort, notedSpace, shouldCommitSpace } from "./space-reports.t
  * brick down only after its last lease has expired. This file holds the leader's side of that.
  */
 
-export interface MembershipTiming {
+export interface MembershipTiming extends AbsenceTiming {
   readonly keepaliveEveryMs: number;
   /** The lease duration, counted from when the brick sent the keepalive. */
   readonly leaseMs: number;
@@ -39,8 +40,6 @@ export interface MembershipTiming {
   readonly missedRounds: number;
   /** The most by which the clock rates of two machines may differ. */
   readonly clockDriftPercent: number;
-  /** A brick that is `down` for this long becomes `failed`, unless operators have set a time. */
-  readonly permanentAfterMs: number;
   /**
    * How long a shard waits for a replica that is down before it copies its older records to another
    * brick. Longer than a server's reboot, which would otherwise copy the whole map needlessly.
@@ -60,6 +59,7 @@ export const defaultTiming: MembershipTiming = {
   leaseMs: 2000,
   missedRounds: 3,
   clockDriftPercent: 5,
+  silentAfterMs: 30 * 60_000,
   permanentAfterMs: 24 * 3600 * 1000,
   transferAfterMs: 15 * 60_000,
   stableAfterMs: 60_000,
@@ -239,12 +239,9 @@ export function membershipCommands(
       } else if (heard !== undefined) commands.push(...spaceCommands(state, brick, heard));
       continue;
     }
-    const waiting = brick.status === "down" || brick.status === "draining";
-    const lostAfterMs = state.settings?.lostAfterMs ?? timing.permanentAfterMs;
-    if (waiting && clusterNowMs - brick.downSinceMs >= lostAfterMs) {
-      const back = newest !== undefined && isHeardNow(tracker, newest, nowMs);
-      if (!back) commands.push({ type: "brickFailed", number });
-    }
+    const isBack = newest !== undefined && isHeardNow(tracker, newest, nowMs);
+    const due = isBack ? null : absenceCommand(state, brick, timing, clusterNowMs);
+    if (due !== null) commands.push(due);
   }
   return commands;
 }

@@ -49,6 +49,7 @@ import { AuditLog } from "../audit/audit-log.ts";
 import { Backups } from "../backup/backups.ts";
 import { Control } from "../control.ts";
 import type { Bootstrap } from "../control-options.ts";
+import { reportDiskFailure, serveDiskFailures } from "../membership/disk-failure.ts";
 import { refuseIfExpelled } from "../membership/expulsion.ts";
 import { LineageGuard } from "../membership/lineage-guard.ts";
 import type { MembershipTiming } from "../membership/membership.ts";
@@ -280,6 +281,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   serveStats(node);
   serveActivity(calls, { meter: options.meter ?? new TrafficMeter(), hosts: () => node.hosts() });
   serveForceQuorum(node);
+  serveDiskFailures(calls, (command) => node.control.submit(command));
   if (node.installation) serveRestart(calls, platform.clock, node.installation);
   serveVolumeUsers(calls, (uuid) => node.usersOf(uuid));
   return node;
@@ -288,7 +290,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
 /** Opens the store, the map and the keys under a new boot number, and then the network. */
 async function openStorage(machine: Platform, options: NodeOptions, control: () => Control | null) {
   const { self, build = releaseVersion, levels = ownLevels, memory = unbounded } = options;
-  // Only the store has the machine's own clock, because it closes after all other timers have ended.
+  // Only the store has the machine's own clock, as it closes after all other timers have ended.
   const clock = new StoppableClock(machine.clock);
   const address = options.addresses.peer;
   const areBothUp = (peer: BrickNumber) =>
@@ -301,11 +303,17 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
   const { links, inquiries } = watchLinks(options, clock, trace, control);
   const guard = new LineageGuard({ ...options, platform: machine, inquiries, address, control });
   const relay = new Relay({ clock, trace, network: guard, links, self, areBothUp });
-  const platform: Platform = { ...machine, clock, network: relay, trace };
-  const calls = new Calls(platform, self, levels);
+  const crash = (reason: unknown): never => {
+    const state = control()?.state();
+    const { network } = machine;
+    if (state) reportDiskFailure(reason, { calls, network, state, boot: store.superblock.boot });
+    return machine.crash(reason);
+  };
+  const platform: Platform = { ...machine, clock, network: relay, trace, crash };
+  const calls: Calls = new Calls(platform, self, levels);
   const map = new MapService(platform, calls, self, memory.parts);
   const storePlatform = { ...platform, clock: machine.clock };
-  const store = await Store.open(storePlatform, {
+  const store: Store = await Store.open(storePlatform, {
     ...options,
     participants: [map.log],
     memory: memory.parts,

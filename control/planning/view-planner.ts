@@ -12,7 +12,7 @@ import {
   spreadOverDomains,
 } from "../../brick/cluster/placement/failure-domain.ts";
 import { pinsWithSpace } from "../../brick/cluster/placement/pins.ts";
-import { isLasting } from "../../brick/cluster/placement/placement.ts";
+import { isExpected, isLasting } from "../../brick/cluster/placement/placement.ts";
 import { isOutOfSpace } from "../../brick/cluster/space/brick-space.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { CommandOf } from "../state/commands.ts";
@@ -469,7 +469,7 @@ function isTransferDue(
     // The brick is back, and will join as soon as its keepalive arrives.
     if (isReachable(record)) return !input.heard.has(brick) || isBrieflyBypassed(state, brick);
     // A draining brick is not waited for: it gives up its replica even if it returns.
-    return record?.status === "down";
+    return record?.status === "down" && isExpected(record);
   });
   if (!absent) return true;
   return shard.shortSinceMs > 0 && input.nowMs - shard.shortSinceMs >= input.transferAfterMs;

@@ -3,7 +3,12 @@ import {
   type ClusterState,
   isReachable,
 } from "../../brick/cluster/cluster-state.ts";
-import { type DomainOf, domainsOf } from "../../brick/cluster/placement/failure-domain.ts";
+import {
+  type DomainOf,
+  domainsOf,
+  numbersOf,
+} from "../../brick/cluster/placement/failure-domain.ts";
+import { isExpected } from "../../brick/cluster/placement/placement.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { raftLimits } from "../raft/raft-limits.ts";
 import type { Configuration, MembershipChange } from "../raft/raft-types.ts";
@@ -69,7 +74,7 @@ export function planVoters(
   if (first !== undefined) {
     return { type: "addLearner", brick: first, ...(others.length > 0 && { others }) };
   }
-  const lasting = bricks.filter((brick) => brick.status === "up" || brick.status === "down");
+  const lasting = fitToVote(state);
   const fit = members.voters.filter((voter) => lasting.some(({ number }) => number === voter));
   const leaving = members.voters.filter(
     (voter) => state.bricks[voter]?.status === "draining" && !drained.has(voter),
@@ -103,6 +108,18 @@ export function planVoters(
     return brick === undefined || brick.status === "removed";
   });
   return gone === undefined ? null : { type: "remove", brick: gone };
+}
+
+/**
+ * The bricks that should keep or get a vote. One that is being rebuilt loses its vote only if the
+ * others survive a failure without it. Otherwise its return may be what restores the quorum.
+ */
+function fitToVote(state: ClusterState): BrickRecord[] {
+  const all = Object.values(state.bricks).filter(({ status }) => ["up", "down"].includes(status));
+  const expected = all.filter(isExpected);
+  if (expected.length === all.length) return all;
+  const { wanted, domainOf } = voteSpread(state, numbersOf(expected));
+  return wanted > 1 && domainOf === voteSpread(state, numbersOf(all)).domainOf ? expected : all;
 }
 
 /** Commands that copy the voters of Raft's configuration into the cluster state. */

@@ -13,6 +13,7 @@ import { conditionCommands, withBypasses } from "./bricks/condition-commands.ts"
 import { forceCommands } from "./bricks/force-commands.ts";
 import { growthCommands } from "./bricks/growth-commands.ts";
 import { levelCommands } from "./bricks/levels.ts";
+import { rebuildCommands } from "./bricks/rebuild-commands.ts";
 import { secretCommands } from "./bricks/secret-commands.ts";
 import { type Applied, type CommandResult, done, refuse } from "./command-result.ts";
 import {
@@ -167,6 +168,7 @@ export const commandTable = {
   ...mirrorVolumeCommands,
   ...pinCommands,
   ...projectCommands,
+  ...rebuildCommands,
   ...receiverCommands,
   ...restoreCommands,
   ...scheduleCommands,

@@ -25,6 +25,7 @@ export const eventKinds = {
     "brick_rolled_back",
     "brick_refilled",
     "clone_refused",
+    "rebuild_begun",
     "brick_failed",
     "brick_draining",
     "brick_drained",
@@ -36,7 +37,7 @@ export const eventKinds = {
     "brick_starved",
     "brick_recovered",
   ],
-  disks: ["disk_hung", "disk_slow", "disk_recovered"],
+  disks: ["disk_hung", "disk_slow", "disk_failed", "disk_recovered"],
   network: ["link_broken", "link_restored", "network_faulty", "network_recovered"],
   space: ["space_threshold", "brick_full", "brick_has_space"],
   damage: [

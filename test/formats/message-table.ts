@@ -44,6 +44,7 @@ import {
 import { auditOfferMessage, auditPutMessage } from "../../control/audit/audit-copies.ts";
 import { backupReadMessage } from "../../control/backup/backup-reads.ts";
 import { backupWorkMessage } from "../../control/backup/work-messages.ts";
+import { diskFailureMessage } from "../../control/membership/disk-failure.ts";
 import { expelledMessage } from "../../control/membership/expulsion.ts";
 import { keepaliveMessage } from "../../control/membership/keepalive.ts";
 import {
@@ -81,6 +82,7 @@ export const brickMessages = {
   relayed: relayedMessage,
   forceQuorum: forceQuorumMessage,
   expelled: expelledMessage,
+  diskFailure: diskFailureMessage,
   lineage: lineageMessage,
   mapWrite: mapWriteMessage,
   mapLookup: mapLookupMessage,

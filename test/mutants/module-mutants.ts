@@ -401,8 +401,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "an epoch ends when some shard is marked",
       file: "control/planning/gc-planner.ts",
-      text: "shards === state.shards.length ?",
-      instead: "shards > 0 ?",
+      text: "return left.length === 0 ?",
+      instead: "return left.length < all.length ?",
       scenario: "a GC epoch begins on a brick's request, and ends when all shards finish marking",
     },
     {
@@ -433,8 +433,8 @@ export const moduleMutants: readonly Mutant[] = [
     {
       name: "copies on a brick that is down are made again",
       file: "brick/cluster/placement/placement.ts",
-      text: 'status === "up" || status === "down" || status === "joining"',
-      instead: 'status === "up" || status === "joining"',
+      text: 'brick.status !== "draining" && isExpected(brick)',
+      instead: 'brick.status !== "draining" && brick.status !== "down" && isExpected(brick)',
       scenario: "copies on a brick that is down or joining are not repaired",
     },
   ]),

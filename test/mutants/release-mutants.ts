@@ -8,14 +8,16 @@ export const releaseMutants: readonly Mutant[] = [
       file: "brick/store/upkeep/marks.ts",
       text: "protection.obeysReleases ? marked : noOwner",
       instead: "marked",
-      scenario: "the first sweep without a shard's marks shares every chunk that the shard may name",
+      scenario:
+        "the first sweep without a shard's marks shares every chunk that the shard may name",
     },
     {
       name: "release: a shared chunk is swept without the marks of a skipped shard",
       file: "brick/store/upkeep/marks.ts",
       text: "skippedSince > 0 && entry.owner === noOwner",
       instead: "skippedSince < 0",
-      scenario: "later sweeps without a shard's marks neither drop a shared chunk, nor give it an owner",
+      scenario:
+        "later sweeps without a shard's marks neither drop a shared chunk, nor give it an owner",
     },
     {
       name: "release: any chunk that is not shared is dropped",
@@ -69,8 +71,8 @@ export const releaseMutants: readonly Mutant[] = [
     {
       name: "release: marks pass over damaged chunks",
       file: "brick/store/upkeep/marks.ts",
-      text: "protection.noteMarks(",
-      instead: "if (!entry.damaged) protection.noteMarks(",
+      text: "protection.noteMarks(name, entry, table",
+      instead: "if (!entry.damaged) protection.noteMarks(name, entry, table",
       scenario: "marks make up for a claim that a restart forgot, also on a damaged chunk",
     },
     {

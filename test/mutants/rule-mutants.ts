@@ -337,9 +337,20 @@ const copying = inFile("test/sim/rules/copies.test.ts", [
   {
     name: "copies on a brick that is down do not count",
     file: "brick/cluster/placement/placement.ts",
-    text: 'status === "up" || status === "down" ||',
-    instead: 'status === "up" ||',
+    text: 'brick.status !== "draining" && isExpected(brick)',
+    instead: 'brick.status !== "draining" && brick.status !== "down" && isExpected(brick)',
     scenario: "a brick that is down for 20 seconds and returns causes no chunk copies",
+  },
+]);
+
+const absent = inFile("test/sim/bricks/absence.test.ts", [
+  {
+    name: "a brick counts as lost before its rebuild is complete",
+    file: "control/membership/absence.ts",
+    text: "  if (moving || clusterNowMs",
+    instead:
+      '  if (clusterNowMs > downSinceMs + 20_000) return { type: "brickFailed", number };\n  if (moving || clusterNowMs',
+    scenario: "no timer declares the last copy on an absent brick lost",
   },
 ]);
 
@@ -571,6 +582,7 @@ export const ruleMutants: readonly Mutant[] = [
   ...logging,
   ...indexing,
   ...copying,
+  ...absent,
   ...filling,
   ...compacting,
   ...ciphertext,

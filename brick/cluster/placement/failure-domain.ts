@@ -74,7 +74,9 @@ function findDomains(bricks: readonly BrickRecord[]): Domains {
   const tiers = isShared ? [{ of, count }] : [];
   const machines = { of: levels[1], count: countOf(lasting, levels[1]) };
   if (count < machines.count && machines.count < lasting.length) tiers.push(machines);
-  const present = members.filter(({ status }) => status !== "failed" && status !== "joining");
+  const present = members.filter(
+    (brick) => !["failed", "joining"].includes(brick.status) || hasTimedOut(brick),
+  );
   const dataBricks = present.filter(({ spare }) => !spare);
   const strict = levels.find((it) => countOf(present, it) > 2 && countOf(lasting, it) > 1);
   const strictOf = strict && countOf(dataBricks, strict) < dataBricks.length ? strict : null;
@@ -90,6 +92,14 @@ export function domainsFor(state: ClusterState, copies: number): DomainOf {
 /** Whether the brick is a long-term data holder: up or temporarily down, and not a spare. */
 export function isLasting({ status, spare }: BrickRecord): boolean {
   return (status === "up" || status === "down") && !spare;
+}
+
+/**
+ * Whether the brick counts as lost because it stayed down. Only an operator may weaken what writes
+ * get, so they need as many bricks and failure domains as before, until the brick is removed.
+ */
+export function hasTimedOut({ status, rebuildSinceMs }: BrickRecord): boolean {
+  return status === "failed" && rebuildSinceMs !== undefined;
 }
 
 /** A brick's domain key. A brick without a named domain gets a unique key, starting with NUL. */

@@ -1,6 +1,7 @@
 import type { BrickNumber } from "../../sizes.ts";
 import { type BrickRecord, brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
 import { isOutOfSpace } from "../space/brick-space.ts";
+import { hasTimedOut } from "./failure-domain.ts";
 import { isLasting } from "./placement.ts";
 
 /**
@@ -21,8 +22,8 @@ export function leavingForSpace(
 ): ReadonlySet<BrickNumber> {
   const bricks = Object.values(state.bricks);
   const isOut = (brick: BrickRecord) => isOutOfSpace(brick) || alsoOut.includes(brick.number);
-  const lasting = bricks.filter(isLasting);
-  const writing = lasting.filter((brick) => isUp(brick) && !isOut(brick));
+  const lasting = bricks.filter((it) => isLasting(it) || (hasTimedOut(it) && !it.spare));
+  const writing = lasting.filter((brick) => isLasting(brick) && isUp(brick) && !isOut(brick));
   if (writing.length < (lasting.length > 2 ? 2 : 1)) return new Set();
   return new Set(bricks.filter(isOut).map(({ number }) => number));
 }

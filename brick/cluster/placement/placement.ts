@@ -182,10 +182,10 @@ export function repairPlacement(
   );
 }
 
-/** Whether the brick's copies count. One that is down does, because its chunks return with it. */
+/** Whether the brick's copies count. Those of a brick that is down do, until its rebuild begins. */
 export function stays(state: ClusterState, number: BrickNumber): boolean {
-  const status = brickOf(state, number)?.status;
-  return status === "up" || status === "down" || status === "joining";
+  const brick = brickOf(state, number);
+  return brick !== undefined && brick.status !== "draining" && isExpected(brick);
 }
 
 /** Whether the brick accepts new data: it is up, and not full, draining or a spare. */
@@ -365,6 +365,11 @@ export function readPlacement(state: ClusterState): Placement {
 /** Whether the brick may still hold chunks, and so must be checked before declaring one lost. */
 export function mayHoldChunks(brick: BrickRecord): boolean {
   return brick.status !== "failed" && brick.status !== "removed";
+}
+
+/** Whether the brick runs, or upkeep waits for its return instead of working around it. */
+export function isExpected(brick: BrickRecord): boolean {
+  return mayHoldChunks(brick) && brick.rebuildSinceMs === undefined;
 }
 
 function capacityBytes(brick: BrickRecord): number {

@@ -2,7 +2,7 @@
 export interface ClusterSettings {
   /** The share of a brick's time for background work while hosts are busy. */
   readonly backgroundPercent?: number | undefined;
-  /** A brick that has been down for this long counts as lost, and its data is rebuilt elsewhere. */
+  /** The wait before a brick that is down is rebuilt, unless its disk has failed. */
   readonly lostAfterMs?: number | undefined;
   /** If false, volumes neither follow their hosts nor spread over the bricks. */
   readonly balanceVolumes?: boolean | undefined;

@@ -26,8 +26,8 @@ interface ProtectionDeps {
  */
 export class Protection {
   /**
-   * The `SkippedShards.since` for which every chunk that those shards may name is shared here, or 0.
-   * It becomes durable in the same checkpoint as the last of these chunks.
+   * The `SkippedShards.since` for which every chunk that those shards may name is shared here,
+   * or 0. It becomes durable in the same checkpoint as the last of these chunks.
    */
   sparedSince: number;
   /** The `SkippedShards.since` of shards that may list this brick without a claim, or 0. */

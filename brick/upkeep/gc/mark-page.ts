@@ -3,7 +3,7 @@ import { type OwnedKey, ownedName } from "../../chunk/owner.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import { inOtherDomains } from "../../cluster/placement/failure-domain.ts";
-import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
+import { isExpected, mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
 import { compare, needsDrainingCopy } from "../../cluster/placement/redundancy.ts";
 import { holdersMax } from "../../map/table/grain.ts";
 import type { StoredPart } from "../../map/table/stored-parts.ts";
@@ -188,7 +188,7 @@ export class MarkPage {
    * have answered. Empty if any could not be asked.
    */
   unfound(state: ClusterState): Buffer[] {
-    if (isAnyBrickDown(state)) return [];
+    if (isAnyBrickDown(state, mayHoldChunks)) return [];
     return [...this.#marked.values()].flatMap(({ key, having, lacking, isFragment }) =>
       having.length > 0 || (isFragment && !lacking.some((brick) => isFull(state, brick)))
         ? []
@@ -197,10 +197,10 @@ export class MarkPage {
   }
 }
 
-/** Whether a brick that may hold chunks is down, or has been in this epoch. */
-export function isAnyBrickDown(state: ClusterState): boolean {
+/** Whether a brick is down, or has been in this epoch. Usually one under rebuild does not count. */
+export function isAnyBrickDown(state: ClusterState, counts = isExpected): boolean {
   return Object.values(state.bricks).some(
-    (brick) => mayHoldChunks(brick) && !isSteady(state, brick.number),
+    (brick) => counts(brick) && !isSteady(state, brick.number),
   );
 }
 

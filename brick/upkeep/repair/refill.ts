@@ -1,7 +1,7 @@
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
 import { isRefilling } from "../../cluster/losses.ts";
-import { mayHoldChunks } from "../../cluster/placement/placement.ts";
+import { isExpected } from "../../cluster/placement/placement.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Superblock } from "../../store/superblock.ts";
 import type { Heal } from "./heal.ts";
@@ -57,7 +57,7 @@ export class Refill {
     if (round !== null && state.gc.marked < round.epoch) return round.epoch;
     // A full brick cannot fetch its queued chunks. Other bricks get them after the next GC marking.
     if (queuedCount > 0 && !brick.full) return null;
-    const holders = Object.values(state.bricks).filter(mayHoldChunks);
+    const holders = Object.values(state.bricks).filter(isExpected);
     const bricks = holders.map(({ number }) => number);
     const healedCount = counters.healedChunks;
     if (round !== null) {

@@ -5,6 +5,7 @@ import type { HealthInput } from "../../health/health-input.ts";
 import { jobsOf } from "../../health/jobs.ts";
 import { problemsOf } from "../../health/problems.ts";
 import { isDataSafe } from "../../health/safety.ts";
+import { absenceTimingOf } from "../../membership/absence.ts";
 import { type BrickStats, writableBytesBy } from "../../node/brick-stats.ts";
 import { failuresMaxOf } from "../../planning/voters.ts";
 import { usualCopies } from "../../state/bricks/free-space.ts";
@@ -113,7 +114,7 @@ export function healthInput({ node, stats }: Omit<Reports, "activity">): HealthI
     stats,
     wallMs: platform.clock.wallMs(),
     build: node.build,
-    permanentAfterMs: control.state().settings?.lostAfterMs ?? control.timing.permanentAfterMs,
+    ...absenceTimingOf(control.state(), control.timing),
     transferAfterMs: control.timing.transferAfterMs,
   };
 }

@@ -5,6 +5,7 @@ import {
   rebalanceModes,
 } from "../../../brick/cluster/records/settings.ts";
 import { jobsOf, startedJobs } from "../../health/jobs.ts";
+import { absenceTimingOf } from "../../membership/absence.ts";
 import { bricksText } from "../../state/counted-text.ts";
 import { backgroundPercent, lostAfterSeconds } from "../../state/settings-commands.ts";
 import { clientId } from "../../state/values.ts";
@@ -25,7 +26,14 @@ const settings = z.object({
     backgroundPercent,
     "the share of a brick's time for background work while hosts are busy",
   ),
-  lostAfterSeconds: about(lostAfterSeconds, "a brick that is down this long counts as lost"),
+  lostAfterSeconds: about(
+    lostAfterSeconds,
+    "the wait before a stopped brick is rebuilt, and before a rebuilt one counts as lost",
+  ),
+  silentAfterSeconds: about(
+    z.int(),
+    "the wait before a silent brick is rebuilt: 30 minutes, or `lostAfterSeconds` once that is set",
+  ),
   balanceVolumes: overview.shape.balanceVolumes,
 });
 export type Settings = z.infer<typeof settings>;
@@ -39,12 +47,16 @@ const trace = z.object({
 });
 
 async function showSettings(admin: Admin): Promise<Settings> {
-  const {
-    backgroundPercent = backgroundPercentDefault,
-    lostAfterMs = admin.node.control.timing.permanentAfterMs,
-    balanceVolumes = true,
-  } = (await admin.fresh()).settings ?? {};
-  return { backgroundPercent, lostAfterSeconds: Math.ceil(lostAfterMs / 1000), balanceVolumes };
+  const state = await admin.fresh();
+  const { backgroundPercent = backgroundPercentDefault, balanceVolumes = true } =
+    state.settings ?? {};
+  const { permanentAfterMs, silentAfterMs } = absenceTimingOf(state, admin.node.control.timing);
+  return {
+    backgroundPercent,
+    lostAfterSeconds: Math.ceil(permanentAfterMs / 1000),
+    silentAfterSeconds: Math.ceil(silentAfterMs / 1000),
+    balanceVolumes,
+  };
 }
 
 export const clusterRoutes = {
@@ -184,7 +196,7 @@ export const clusterRoutes = {
     summary: "Change the cluster's settings; absent fields stay as they are",
     role: "admin",
     commands: ["cluster set"],
-    input: settings.partial(),
+    input: settings.omit({ silentAfterSeconds: true }).partial(),
     reply: settings,
     act: async (admin, changes) => {
       await admin.submit({ type: "setSettings", ...changes });

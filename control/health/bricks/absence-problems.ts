@@ -8,8 +8,8 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { hasBadLinks } from "../../../brick/cluster/placement/bypass.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
-import { progressText } from "../../../brick/metrics/progress.ts";
 import { isAwaited } from "../../state/bricks/brick-commands.ts";
+import { failedDiskText } from "../../state/bricks/event-rules-bricks.ts";
 import { bricksText, counted, isAre } from "../../state/counted-text.ts";
 import { holdsReplica, liveMembers } from "../../state/shards/shard-commands.ts";
 import {
@@ -22,10 +22,11 @@ import {
   processorOf,
   wallOf,
 } from "../health-input.ts";
-import { copyHindrance, copyProgress } from "../jobs.ts";
+import { copyHindrance } from "../jobs.ts";
 import { downBricks, olderReplicas } from "../safety.ts";
 import { lacksSpace } from "../space-problems.ts";
-import { type CopyLimit, repairLimit } from "../volumes/copy-limit.ts";
+import { repairLimit } from "../volumes/copy-limit.ts";
+import { copyingText, rebuildOutlook } from "./rebuild-outlook.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
 
 /** Bricks that went down within this time of each other are reported as one problem. */
@@ -35,23 +36,28 @@ const waysToStart = "the machine's service or pod, or `endisk brick --data DIR`"
 /** Problems of bricks that are down, lost, draining or joining. */
 export function absenceProblems(facts: HealthInput): Finding[] {
   const bricks = Object.values(facts.state.bricks);
-  const sick = bricks.filter(
-    (brick) => brick.status === "down" && (brick.impairment === "hung" || hasBadLinks(brick)),
-  );
-  const groups = downTogether(bricks.filter((brick) => !sick.includes(brick)));
+  const down = bricks.filter(({ status }) => status === "down");
+  const groups = [...Map.groupBy(down, reasonOf).values()].flatMap(downTogether);
   return [
-    ...[...groups, ...sick.map((brick) => [brick])].map((down) => downProblem(facts, down)),
+    ...groups.map((group) => downProblem(facts, group)),
     ...bricks.flatMap(
       (brick) => leavingProblem(facts, brick) ?? arrivalProblem(facts, brick) ?? [],
     ),
   ];
 }
 
+/** Bricks share a problem only if the same can be said of them. A brick's number shares none. */
+function reasonOf(brick: BrickRecord): string | number {
+  const { number, impairment, hasFailedDisk, rebuildSinceMs, isStopping } = brick;
+  const isSick = impairment === "hung" || hasBadLinks(brick);
+  if (isSick || hasFailedDisk || rebuildSinceMs !== undefined) return number;
+  return isStopping ? "stopped" : "silent";
+}
+
 /** Groups of bricks that went down at about the same time, the newest first. */
 function downTogether(bricks: readonly BrickRecord[]): BrickRecord[][] {
   const groups: BrickRecord[][] = [];
-  const down = bricks.filter(({ status }) => status === "down");
-  for (const brick of down.sort((a, b) => b.downSinceMs - a.downSinceMs)) {
+  for (const brick of bricks.toSorted((a, b) => b.downSinceMs - a.downSinceMs)) {
     const last = groups.at(-1);
     if (last !== undefined && last.at(-1)!.downSinceMs - brick.downSinceMs <= togetherMs) {
       last.push(brick);
@@ -61,30 +67,33 @@ function downTogether(bricks: readonly BrickRecord[]): BrickRecord[][] {
 }
 
 function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding {
-  const { state, permanentAfterMs } = facts;
+  const { state } = facts;
+  const [first] = down as [BrickRecord];
   const numbers = down.map(({ number }) => number).sort((a, b) => a - b);
   const sinceMs = Math.min(...down.map(({ downSinceMs }) => downSinceMs));
-  const lostIn = durationText(permanentAfterMs - (state.clusterTimeMs - sinceMs));
-  const [stay, them, their, were] =
-    down.length === 1 ? ["it stays", "it", "its", "was"] : ["they stay", "them", "their", "were"];
+  const [stay, them, were] =
+    down.length === 1 ? ["it stays", "it", "was"] : ["they stay", "them", "were"];
   const isPlanned = down.every(({ isStopping }) => isStopping);
   const named = bricksText(numbers);
   const starved = down.filter(({ health }) => health.isStarved).map(({ number }) => number);
-  const start = `start ${them} again, by ${waysToStart}`;
+  const check = first.hasFailedDisk ? "check `dmesg`, and if the disk works, " : "";
+  const start = `${check}start ${them} again, by ${waysToStart}`;
   const revive =
     starved.length === 0 || isPlanned
       ? start
       : `${bricksText(starved)} got too little processor time and may still run: ${starvationAdvice}; otherwise ${start}`;
   const waits = numbers.every((number) => isAwaited(state, number))
     ? `END waits for ${them}, however long ${stay} down`
-    : `if ${stay} down for another ${lostIn}, ${their} copies are rebuilt on other bricks`;
+    : rebuildOutlook(facts, down);
+  const absent = isPlanned ? `${named} ${were} stopped` : `${named} ${isAre(numbers.length)} down`;
+  const hindrance = first.moving ? copyHindrance(facts) : null;
   return {
     code: "brick_down",
     subject: named,
-    what: isPlanned ? `${named} ${were} stopped` : `${named} ${isAre(numbers.length)} down`,
+    what: first.hasFailedDisk ? failedDiskText(first) : absent,
     sinceMs: wallOf(facts, sinceMs),
     doing: [...serviceTexts(state, numbers), waits].join("; "),
-    advice: `${revive}; ${giveUpText(facts, numbers)}`,
+    advice: `${revive}${hindrance ? `, or ${hindrance.advice}` : ""}; ${giveUpText(facts, numbers)}`,
     isCause: causesOf(numbers),
     because: numbers.map(latencyOf),
   };
@@ -177,13 +186,6 @@ function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null 
       : `${remove}, and add a new brick if you need its space`,
     isCause: causesOf([number]),
   };
-}
-
-function copyingText(facts: HealthInput, { number, moving }: BrickRecord, limit: CopyLimit | null) {
-  if (!moving) return "all its data has its copies on other bricks";
-  const progress = progressText(copyProgress(facts, number));
-  const waits = limit === null ? "" : `; it cannot be completed: ${limit.what}`;
-  return `its data is copied to other bricks: ${progress}${waits}`;
 }
 
 function draining(facts: HealthInput, brick: BrickRecord): Finding {

@@ -1,6 +1,5 @@
 import { type BrickRecord, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { hasBadLinks } from "../../../brick/cluster/placement/bypass.ts";
-import { durationText } from "../../../brick/metrics/duration-text.ts";
 import type { Brick } from "../../api/resources/cluster-resources.ts";
 import { sickDiskText } from "../../state/bricks/event-rules-bricks.ts";
 import { bricksText, isAre } from "../../state/counted-text.ts";
@@ -12,6 +11,7 @@ import {
   latencyOf,
   notedAt,
 } from "../health-input.ts";
+import { rebuildOutlook } from "./rebuild-outlook.ts";
 
 /** An SSD counts as worn when it has used this much of its rated endurance. */
 const wornPercent = 90;
@@ -71,10 +71,10 @@ export function sickDiskProblems(facts: HealthInput): Finding[] {
   });
 }
 
-function outlookOf({ permanentAfterMs }: HealthInput, brick: BrickRecord) {
+function outlookOf(facts: HealthInput, brick: BrickRecord) {
   if (!isReachable(brick)) {
     return {
-      doing: `the brick counts as down until its disk answers, and as lost after ${durationText(permanentAfterMs)}`,
+      doing: `the brick counts as down until its disk answers; ${rebuildOutlook(facts, [brick])}`,
       remedy: `then restart the brick; if the disk is dead: \`endisk brick remove ${brick.number} --lost\``,
     };
   }

@@ -112,6 +112,7 @@ export function healthyInput(): HealthInput {
     ),
     wallMs,
     build: "1.0",
+    silentAfterMs: hourMs / 2,
     permanentAfterMs: 24 * hourMs,
     transferAfterMs: 60_000,
   };

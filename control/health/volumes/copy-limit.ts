@@ -6,7 +6,7 @@ import {
   widenedVolumes,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isShardLost, shardLosses } from "../../../brick/cluster/losses.ts";
-import { isLasting } from "../../../brick/cluster/placement/placement.ts";
+import { isExpected, isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { hostsSpaceText } from "../../../brick/cluster/space/background.ts";
 import { mayTake } from "../../../brick/cluster/space/brick-space.ts";
 import {
@@ -36,7 +36,7 @@ export function repairLimit(state: ClusterState): CopyLimit | null {
  * Reports volumes that want more copies or fragments than bricks can hold; null if there are none.
  */
 export function copyLimit(state: ClusterState): CopyLimit | null {
-  const bricks = Object.values(state.bricks).filter(isLasting);
+  const bricks = Object.values(state.bricks).filter(isLasting).filter(isExpected);
   const wide = keptVolumes(state).filter(({ copies }) => copies > bricks.length);
   const used = wide.filter(({ uuid }) => volumeByUuid(state, uuid) !== undefined);
   const told = used.length > 0 ? used : wide;

@@ -85,7 +85,7 @@ export const brickCommands = {
   brickUp: leaderCommand(brickUp, { number: brickNumber, boot: counter }),
   /** Marks the brick down, because the lease of its process with this boot number has expired. */
   brickDown: leaderCommand(brickDown, { number: brickNumber, boot: counter }),
-  /** Declares the brick lost. Any brick may submit it, because the state records the downtime. */
+  /** Declares a brick that is down lost: nothing waits for it any more. */
   brickFailed: plainCommand(brickFailed, { number: brickNumber }),
   drainBrick: plainCommand(drainBrick, { number: brickNumber, drain: z.boolean() }),
   /** Records that all data of a draining or lost brick is fully replicated on other bricks. */
@@ -243,7 +243,8 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
   }
   const restarted = boot !== brick.boot;
   const { rolledBackBoot, machine, deviceClass } = command;
-  const { deviceClass: _class, isStopping: _stopping, impairment: _impairment, ...kept } = brick;
+  const { deviceClass: _class, isStopping: _stopping, impairment: _impairment, ...rest } = brick;
+  const { hasFailedDisk: _failure, ...kept } = withoutRebuild(rest);
   const others = Object.values(state.bricks).filter((other) => other !== brick);
   const isRolledBack = rolledBackBoot !== undefined && rolledBackBoot !== brick.rolledBack?.boot;
   const announced: BrickRecord = {
@@ -261,12 +262,11 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
     ...(machine && { machine: machineAtStart(others, brick.machine, machine) }),
     capacityBytes: command.capacityBytes,
     downSinceMs: 0,
-    moving: brick.status === "draining" && brick.moving,
     isPowerInDoubt: restarted ? !command.hasSurvivor : brick.isPowerInDoubt,
     health: restarted ? noHealth : brick.health,
   };
   // A failed brick returns empty, as its data was rebuilt elsewhere, so rebalancing refills it.
-  const begun = command.discarded ? withGrowth(state, announced) : announced;
+  const begun = command.discarded || isRebuilt(brick) ? withGrowth(state, announced) : announced;
   const after = withoutPort(withBrick(state, begun), number);
   const damaged = (command.cut && restarted) || isRolledBack;
   if (!damaged) return done(after);
@@ -331,7 +331,18 @@ function brickUp(state: ClusterState, { number, boot }: CommandOf<"brickUp">): A
     return refuse(state, "not_now", message);
   }
   const status = brick.status === "draining" ? "draining" : "up";
-  return done(withBrick(state, { ...brick, status, reachable: true, downSinceMs: 0 }));
+  const up = { ...withoutRebuild(brick), status, reachable: true, downSinceMs: 0 } as const;
+  return done(withBrick(state, isRebuilt(brick) ? withGrowth(state, up) : up));
+}
+
+/** A brick that returns ends its rebuild: the copies that the map still lists on it count again. */
+function withoutRebuild({ rebuildSinceMs: _since, ...brick }: BrickRecord): BrickRecord {
+  return { ...brick, moving: brick.status === "draining" && brick.moving };
+}
+
+/** Whether all data of a brick that is away have their copies on other bricks. */
+export function isRebuilt({ rebuildSinceMs, moving }: BrickRecord): boolean {
+  return rebuildSinceMs !== undefined && !moving;
 }
 
 export function brickDown(state: ClusterState, command: CommandOf<"brickDown">): Applied {
@@ -367,7 +378,8 @@ function brickFailed(state: ClusterState, command: CommandOf<"brickFailed">): Ap
   }
   const gone = { reachable: false, downSinceMs: 0, moving: leavesData(brick) } as const;
   const failed = withBrick(state, { ...brick, status: "failed", ...gone });
-  return done(withSubstitute(gone.moving ? withLossCheckDue(failed) : failed, brick));
+  const checked = gone.moving ? withLossCheckDue(failed) : failed;
+  return done(brick.rebuildSinceMs === undefined ? withSubstitute(checked, brick) : checked);
 }
 
 /**
@@ -381,8 +393,12 @@ export function isAwaited(state: ClusterState, number: BrickNumber): boolean {
 }
 
 /** Whether losing this brick leaves copies that must be rebuilt elsewhere. */
-function leavesData({ status, spare, moving }: BrickRecord): boolean {
-  return status === "up" || status === "down" ? !spare : moving;
+export function leavesData(brick: BrickRecord): boolean {
+  return isInService(brick) ? !brick.spare : brick.moving;
+}
+
+function isInService({ status, rebuildSinceMs }: BrickRecord): boolean {
+  return (status === "up" || status === "down") && rebuildSinceMs === undefined;
 }
 
 function drainBrick(state: ClusterState, { number, drain }: CommandOf<"drainBrick">): Applied {
@@ -419,7 +435,8 @@ function cancelDrain(state: ClusterState, brick: BrickRecord): Applied {
       status === "up" || status === "down" ? "it is not being drained" : `it is ${status}`;
     return refuse(state, "not_now", `cannot cancel the drain of brick ${number}: ${why}`);
   }
-  const back = { ...brick, status: brick.reachable ? "up" : "down", moving: false } as const;
+  const moving = brick.moving && brick.rebuildSinceMs !== undefined;
+  const back = { ...brick, status: brick.reachable ? "up" : "down", moving } as const;
   return done(withBrick(state, withGrowth(state, back)));
 }
 
@@ -446,9 +463,8 @@ export function removeBrick(state: ClusterState, command: CommandOf<"removeBrick
   const unbased = command.acceptLoss ? withoutBackupBases(checked) : checked;
   const noted = withoutSecretHolder(unbased, number, command.force);
   const left = withBrick(noted, { ...brick, status: "removed", ...gone, moving });
-  // Activate a spare, unless the brick had failed (and was replaced then) or was drained.
-  const isLost = brick.status === "up" || brick.status === "down";
-  return done(isLost ? withSubstitute(left, brick) : left);
+  // Activate a spare, unless the brick was drained, or was replaced when its rebuild began.
+  return done(isInService(brick) ? withSubstitute(left, brick) : left);
 }
 
 /** Returns why the brick is still needed, or null if it may be removed. */
@@ -553,12 +569,12 @@ export function withBrick(state: ClusterState, brick: BrickRecord): ClusterState
   return { ...state, bricks: { ...state.bricks, [brick.number]: brick } };
 }
 
-function unknownBrick(state: ClusterState, action: string, number: BrickNumber): Applied {
+export function unknownBrick(state: ClusterState, action: string, number: BrickNumber): Applied {
   const known = Object.keys(state.bricks).join(", ");
   return refuse(state, "unknown", `cannot ${action} brick ${number}: the bricks are ${known}`);
 }
 
-function otherBoot(state: ClusterState, brick: BrickRecord, boot: number): Applied {
+export function otherBoot(state: ClusterState, brick: BrickRecord, boot: number): Applied {
   const message = `brick ${brick.number} is at boot ${brick.boot}, not ${boot}`;
   return refuse(state, "stale", message);
 }

@@ -113,7 +113,8 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
   if (status !== old.status) {
     if (status === "failed") {
       const downtime = downtimeText(old, after);
-      const text = `brick ${number} counts as lost${downtime}: its copies are being rebuilt on other bricks`;
+      const isDone = old.rebuildSinceMs !== undefined && !brick.moving;
+      const text = `brick ${number} counts as lost${downtime}: its copies ${isDone ? "have been" : "are being"} rebuilt on other bricks`;
       events.push(onBrick(number, "brick_failed", text, "critical"));
     } else if (status === "draining") {
       events.push(onBrick(number, "brick_draining", `brick ${number} is being drained`));
@@ -134,6 +135,14 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
   } else if (isReachable(brick) && old.boot !== brick.boot) {
     const text = `brick ${number} has restarted (boot ${brick.boot})`;
     events.push(onBrick(number, "brick_restarted", text));
+  }
+  if (brick.hasFailedDisk && !old.hasFailedDisk) {
+    events.push(onBrick(number, "disk_failed", failedDiskText(brick), "critical"));
+  }
+  if (brick.rebuildSinceMs !== undefined && old.rebuildSinceMs === undefined && brick.moving) {
+    const why = brick.hasFailedDisk ? ", as its disk has failed" : downtimeText(old, after);
+    const text = `the copies of brick ${number} are being rebuilt on other bricks${why}`;
+    events.push(onBrick(number, "rebuild_begun", text, "warning"));
   }
   if (old.rolledBack?.boot !== brick.rolledBack?.boot) {
     const text = `brick ${number} was started from an older copy of its folder: what it lacks is copied from the other bricks`;
@@ -165,6 +174,10 @@ function wentDown(brick: BrickRecord): EventDraft {
     : "it does not respond, and its lease has expired";
   const why = impairment === "hung" ? "its disk hangs" : silence;
   return onBrick(number, "brick_down", `brick ${number} is down: ${why}`, "warning");
+}
+
+export function failedDiskText({ number }: BrickRecord): string {
+  return `brick ${number} has stopped, because its disk has failed`;
 }
 
 export function sickDiskText({ number, impairment }: BrickRecord): string {

@@ -19,7 +19,7 @@ import { liveMembers } from "./shard-commands.ts";
 export const gcCommands = {
   /** Starts epoch `expect + 1` of garbage collection, in which the shards mark live chunks. */
   beginGc: leaderCommand(beginGc, { expect: counter }),
-  /** Ends epoch `expect` without a sweep, and starts one that does without these unavailable shards. */
+  /** Ends epoch `expect` without a sweep, and starts one without these unavailable shards. */
   skipShards: leaderCommand(skipShards, {
     expect: counter,
     shards: z.array(counter).min(1).max(shardsMax).readonly(),

@@ -161,6 +161,8 @@ const examples: Examples = {
   beginStop: [{ type: "beginStop", number: 2, boot: 1 }],
   endStop: [{ type: "endStop", number: 2, boot: 1 }],
   setImpairment: [{ type: "setImpairment", number: 2, boot: 1, impairment: "slow" }],
+  beginRebuild: [{ type: "beginRebuild", number: 2 }],
+  noteDiskFailure: [{ type: "noteDiskFailure", number: 2, boot: 1 }],
   brickFailed: [{ type: "brickFailed", number: 2 }],
   drainBrick: [{ type: "drainBrick", number: 3, drain: true }],
   removeBrick: [{ type: "removeBrick", number: 3, drained: true, force: true }],

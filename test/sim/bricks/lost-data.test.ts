@@ -228,7 +228,10 @@ async function withoutShard(timing = {}) {
 }
 
 test("the bricks of an unavailable shard are never declared lost automatically", async () => {
-  const { cluster, members, other } = await withoutShard({ permanentAfterMs: 10_000 });
+  const { cluster, members, other } = await withoutShard({
+    silentAfterMs: 5000,
+    permanentAfterMs: 10_000,
+  });
   await cluster.run(30_000);
   await cluster.boot(...members);
   assert.equal(await cluster.disk.readText(other, 1), "precious");

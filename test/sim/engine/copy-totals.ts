@@ -15,6 +15,8 @@ type Counter = keyof typeof counters;
 export class CopyTotals {
   /** True if the end of a pin on a nearly full brick has ever started a rebalancing. */
   everRelieved = false;
+  /** True if the rebuild of an absent brick has ever begun, as it does when a disk fails. */
+  everRebuilt = false;
   readonly #running: ReadonlyMap<unknown, BrickNode>;
   readonly #earlierBytes = { copied: 0, repaired: 0, fetched: 0, transferred: 0 };
 
@@ -36,7 +38,9 @@ export class CopyTotals {
 
   /** Takes the cluster state before and after one command. */
   noteCommand(before: ClusterState, after: ClusterState): void {
-    if (before.volumes === after.volumes || before.bricks === after.bricks) return;
+    if (before.bricks === after.bricks) return;
+    this.everRebuilt ||= Object.values(after.bricks).some((it) => it.rebuildSinceMs !== undefined);
+    if (before.volumes === after.volumes) return;
     const startsRebalancing = Object.values(after.bricks).some(
       ({ number, rebalancing }) => rebalancing && before.bricks[number]?.rebalancing === false,
     );

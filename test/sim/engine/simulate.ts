@@ -579,7 +579,7 @@ class Run {
     if (joined > 0 && this.#occupancy.counts.full > 0) return null;
     if (lost + drained + this.#olderCopies.counts.setBacks + damageCount(this.#disks.counts) > 0)
       return null;
-    if ((this.#codes?.counts.copiesChanged ?? 0) > 0) return null;
+    if ((this.#codes?.counts.copiesChanged ?? 0) > 0 || totals.everRebuilt) return null;
     // The operator's unpin may move chunks, but gives no reason to repair any.
     const bytes = totals.bytes(totals.everRelieved ? "repaired" : "copied");
     // Writes made while too few bricks were up do have to be copied later.

@@ -222,6 +222,10 @@ export class SimNetwork {
       },
       isDisconnected: (peer) =>
         this.#ports.get(peer)?.hasHungUp === true || this.link(owner.brick, peer).seemsClosed,
+      flush: () => {
+        const own = [...this.#links.values()].filter(({ from }) => from === owner.brick);
+        if (owner.alive) for (const link of own) this.#uncork(link);
+      },
       setBoot: (number) => {
         port.boot = number;
       },
@@ -328,12 +332,14 @@ export class SimNetwork {
     const sent = { ...message, boot: port.boot };
     link.corked.push({ message: sent, bytes, body: Buffer.concat(message.body as Buffer[]) });
     if (link.corked.length === 1) {
-      this.#clock.schedule(0, owner, eventKind.soon, 1, () => {
-        const packets = link.corked;
-        link.corked = [];
-        this.#leave(link, packets);
-      });
+      this.#clock.schedule(0, owner, eventKind.soon, 1, () => this.#uncork(link));
     }
+  }
+
+  #uncork(link: Link): void {
+    const packets = link.corked;
+    link.corked = [];
+    if (packets.length > 0) this.#leave(link, packets);
   }
 
   #knowsWhere(port: Port, to: BrickNumber): boolean {

@@ -121,6 +121,7 @@ test("a brick counts as lost after the time that the operator has set", async ()
   await cluster.takeDown(dead);
   await cluster.run(590_000);
   assert.equal(brickOf(cluster.state, dead)!.status, "down");
+  assert.equal(cluster.copiedBytes, 0);
   await cluster.run(20_000);
   assert.equal(brickOf(cluster.state, dead)!.status, "failed");
 });

@@ -21,9 +21,13 @@ type SetOptions = AdminOptions & {
 };
 
 function settingsText(settings: Settings): string {
+  const lost = durationText(1000 * settings.lostAfterSeconds);
+  // Bricks of feature level 1 have only one wait.
+  const silent = durationText(1000 * (settings.silentAfterSeconds ?? settings.lostAfterSeconds));
   return [
     `background work: ${settings.backgroundPercent} % of a brick's time while hosts are busy`,
-    `a brick counts as lost after: ${durationText(1000 * settings.lostAfterSeconds)} of downtime`,
+    `a rebuild begins after: ${silent} of silence, or ${lost} after a planned stop`,
+    `a brick counts as lost after: ${lost} of downtime, once it is rebuilt`,
     `volumes follow their hosts, and spread: ${settings.balanceVolumes ? "on" : "off"}`,
   ].join("\n");
 }
@@ -44,7 +48,7 @@ export function addCluster(endisk: Command): void {
     )
     .option(
       "--lost-after <DURATION>",
-      "rebuild the data of a brick that has been down for this long, 10m to 30d (at first 1d)",
+      "rebuild the data of a brick that has been down for this long, 10m to 30d (at first 30m, and 1d after a planned stop)",
     )
     .option(
       "--balance-volumes <on|off>",
@@ -53,7 +57,7 @@ export function addCluster(endisk: Command): void {
   withExamples(
     withClusterOptions(set),
     ["endisk cluster set --background 50%", "rebuilds faster, and slows hosts down more"],
-    ["endisk cluster set --lost-after 2h", "waits only two hours for a brick that is down"],
+    ["endisk cluster set --lost-after 2h", "waits two hours for any brick that is down"],
   ).action(async (options: SetOptions) => {
     const percent = parseOptional("--background", options.background, percentSchema);
     const seconds = parseOptional("--lost-after", options.lostAfter, secondsSchema);

@@ -99,8 +99,10 @@ export class NodeKeeper {
       const removal = { type: "removeBrick", number, drained: true, force: false } as const;
       return isDue && !brick.moving && (await submit(removal)) === null;
     }
-    const obstacle =
-      rebuildObstacle(facts, brick) ?? (await submit({ type: "brickFailed", number }));
+    // A brick that may have a last copy is only rebuilt: nobody has accepted the loss of its data.
+    const type = removalRisk(facts, number) === null ? "brickFailed" : "beginRebuild";
+    if (type === "beginRebuild" && brick.rebuildSinceMs !== undefined) return false;
+    const obstacle = rebuildObstacle(facts, brick) ?? (await submit({ type, number }));
     const outcome = obstacle === null ? "begins" : `waits: ${obstacle}`;
     this.#notify(`brick ${number}`, `${cause}; the rebuild of brick ${number} ${outcome}`);
     return obstacle === null;

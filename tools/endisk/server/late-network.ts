@@ -57,6 +57,10 @@ export class LateNetwork implements Network, Inquiries, Paths {
     return this.#paths?.isOpen(address) ?? Promise.resolve(true);
   }
 
+  flush(): void {
+    this.#network?.flush?.();
+  }
+
   setPeers(peers: ReadonlyMap<BrickNumber, string>): void {
     this.#peers = peers;
     this.#network?.setPeers(peers);

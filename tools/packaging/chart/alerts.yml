@@ -23,7 +23,7 @@ groups:
           problem: brick_down
         annotations:
           summary: "cluster {{ $labels.cluster }}: {{ $value }} bricks are down"
-          action: "restart them; the rebuild begins only after a day"
+          action: "restart them; `endisk status` says when the rebuild begins"
       - alert: EndiskBrickFailed
         expr: max by (cluster) (endisk_bricks_failed) > 0
         labels:

@@ -1,0 +1,33 @@
+import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
+import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { progressText } from "../../../brick/metrics/progress.ts";
+import { rebuildDueMs } from "../../membership/absence.ts";
+import type { HealthInput } from "../health-input.ts";
+import { copyHindrance, copyProgress } from "../jobs.ts";
+
+/** When the rebuild of these down bricks begins and why, or how far it is. They share a reason. */
+export function rebuildOutlook(facts: HealthInput, down: readonly BrickRecord[]): string {
+  const [first] = down as [BrickRecord];
+  if (first.rebuildSinceMs !== undefined) return copyingText(facts, first);
+  const dueMs = Math.min(...down.map((brick) => rebuildDueMs(brick, facts)));
+  const leftMs = dueMs - facts.state.clusterTimeMs;
+  const [stay, their] = down.length === 1 ? ["it stays", "its"] : ["they stay", "their"];
+  const rebuilt = `${their} copies are rebuilt on other bricks`;
+  if (leftMs <= 0) return `${rebuilt} now`;
+  const wait = first.isStopping
+    ? `${durationText(facts.permanentAfterMs)} after a planned stop`
+    : `${durationText(facts.silentAfterMs)} for a silent brick`;
+  return `if ${stay} down for another ${durationText(leftMs)}, ${rebuilt} (END waits ${wait})`;
+}
+
+/** How far the data of a brick that is drained or rebuilt have been copied. */
+export function copyingText(
+  facts: HealthInput,
+  { number, moving }: BrickRecord,
+  limit = copyHindrance(facts),
+): string {
+  if (!moving) return "all its data has its copies on other bricks";
+  const progress = progressText(copyProgress(facts, number));
+  const waits = limit === null ? "" : `; it cannot be completed: ${limit.what}`;
+  return `its data is copied to other bricks: ${progress}${waits}`;
+}

@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { BrickRecord } from "../../brick/cluster/cluster-state.ts";
+import { domainsOf } from "../../brick/cluster/placement/failure-domain.ts";
+import { leavingForSpace } from "../../brick/cluster/placement/full-bricks.ts";
+import { TestCluster } from "../state/testing/test-cluster.ts";
+import { absenceCommand } from "./absence.ts";
+import { defaultTiming } from "./membership.ts";
+
+const minuteMs = 60_000;
+const dayMs = 24 * 60 * minuteMs;
+
+const waits: [string, Partial<BrickRecord>, number, number][] = [
+  ["a failed disk", { hasFailedDisk: true }, 0, 0],
+  ["silence", {}, 30 * minuteMs, 120 * minuteMs],
+  ["a hung disk", { impairment: "hung" }, 30 * minuteMs, 120 * minuteMs],
+  ["a planned stop", { isStopping: true }, dayMs, 120 * minuteMs],
+];
+
+for (const [cause, condition, defaultMs, setMs] of waits) {
+  test(`after ${cause}, the rebuild begins at its time, by default and with --lost-after`, () => {
+    const cluster = new TestCluster(3);
+    cluster.down(3);
+    const brick = { ...cluster.state.bricks[3]!, ...condition };
+    const dueAfter = (ms: number) =>
+      absenceCommand(cluster.state, brick, defaultTiming, brick.downSinceMs + ms)?.type;
+    assert.deepEqual([dueAfter(defaultMs - 1), dueAfter(defaultMs)], [undefined, "beginRebuild"]);
+    cluster.ok({ type: "setSettings", lostAfterSeconds: 7200 });
+    assert.deepEqual([dueAfter(setMs - 1), dueAfter(setMs)], [undefined, "beginRebuild"]);
+  });
+}
+
+test("at feature level 1, a silent brick is declared lost after a day, as older builds expect", () => {
+  const cluster = new TestCluster(3);
+  cluster.down(3);
+  const state = { ...cluster.state, level: 1 };
+  const brick = state.bricks[3]!;
+  const dueAfter = (ms: number) =>
+    absenceCommand(state, brick, defaultTiming, brick.downSinceMs + ms)?.type;
+  assert.deepEqual([dueAfter(dayMs - 1), dueAfter(dayMs)], [undefined, "brickFailed"]);
+});
+
+function timeOut(cluster: TestCluster, number: number): void {
+  cluster.down(number);
+  for (const type of ["beginRebuild", "dataMoved", "brickFailed"] as const) {
+    cluster.ok({ type, number });
+  }
+}
+
+test("once one of three bricks has timed out, writes still do not go on with one copy", () => {
+  const cluster = new TestCluster(3);
+  timeOut(cluster, 3);
+  assert.deepEqual([...leavingForSpace(cluster.state, [2])], []);
+  cluster.ok({ type: "removeBrick", number: 3, drained: true, force: true });
+  assert.deepEqual([...leavingForSpace(cluster.state, [2])], [2]);
+});
+
+test("once one of three racks has timed out, writes still need both of the others", () => {
+  const cluster = new TestCluster(4);
+  timeOut(cluster, 4);
+  const racked = Object.values(cluster.state.bricks).map((brick) => [
+    brick.number,
+    { ...brick, domain: "aabc"[brick.number - 1] },
+  ]);
+  assert.ok(domainsOf({ ...cluster.state, bricks: Object.fromEntries(racked) }).strictOf);
+});
