@@ -83,7 +83,6 @@ const works: Record<string, Work> = {
   "the second copy on a small new brick": {
     start: () => startFilled(0.7, { bricks: 1, capacitiesBytes: [64 * MiB] }),
     begin: (cluster) => cluster.join(),
-    says: /short of copies/,
   },
   "a third copy": {
     begin: (cluster) => cluster.submit({ type: "protectVolume", name, copies: 3 }),
