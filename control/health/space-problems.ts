@@ -25,6 +25,13 @@ import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 /** A volume is reported as nearly full once this percentage of its size is written. */
 const volumePercentMax = 90;
 
+const waitTexts = {
+  garbage: "garbage collection",
+  "absent brick": "a brick that is down",
+  "deleted volumes": "the space of deleted volumes",
+  rebalancing: "data to move to an emptier brick",
+} as const;
+
 /** Reports low space in the cluster, on single bricks and in volumes. */
 export function spaceProblems(facts: HealthInput): Finding[] {
   const mapped = mappedBytes(facts.stats);
@@ -64,7 +71,10 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
   const stopped = volumes.filter((volume) => lacksSpace(state, volume));
   if (stopped.length === 0) return null;
   const copies = Math.min(...stopped.map((volume) => volume.copies));
-  const isRefused = stopped.some((volume) => verdict(state, volume).is === "refuse");
+  const verdicts = stopped.map((volume) => verdict(state, volume));
+  const isRefused = verdicts.some(({ is }) => is === "refuse");
+  const awaited = new Set(verdicts.flatMap((it) => (it.is === "wait" ? waitTexts[it.reason] : [])));
+  const waits = isRefused ? "" : `; new data wait for ${listText([...awaited])}`;
   const fate = isRefused ? "are refused" : "wait";
   const names = listText(stopped.map(({ name }) => name));
   const away = bricks.filter((brick) => !isReachable(brick) && !brick.full);
@@ -84,7 +94,7 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
       sinceMs: Math.max(...bricks.map(({ number }) => notedFull(facts, number))),
       doing: isExternal
         ? "reads continue; writes resume automatically once there is free space"
-        : `reads and trims go on, and overwrites while the reserve lasts${holders.what}`,
+        : `reads and trims go on, and overwrites while the reserve lasts${waits}${holders.what}`,
       advice: start + (isExternal ? "free some space in the full file systems" : holders.advice),
       isCause: ["space"],
     },
