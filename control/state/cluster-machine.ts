@@ -11,6 +11,7 @@ import { brickCommands, newBrick } from "./bricks/brick-commands.ts";
 import { brickFacts } from "./bricks/brick-schema.ts";
 import { conditionCommands, withBypasses } from "./bricks/condition-commands.ts";
 import { forceCommands } from "./bricks/force-commands.ts";
+import { withSpareForWrites } from "./bricks/growth.ts";
 import { growthCommands } from "./bricks/growth-commands.ts";
 import { levelCommands } from "./bricks/levels.ts";
 import { rebuildCommands } from "./bricks/rebuild-commands.ts";
@@ -241,7 +242,8 @@ function finish(before: ClusterState, applied: Applied): Applied {
   if (state === before) return applied;
   const sound = withoutLostCopies(before, state);
   const tidy = before.snapshots === sound.snapshots ? sound : withoutUnusedRecords(sound);
-  const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, withBypasses(tidy))));
+  const writable = withBypasses(withSpareForWrites(tidy));
+  const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, writable)));
   assertSuccessor(before, after);
   return { state: { ...after, version: before.version + 1 }, result };
 }

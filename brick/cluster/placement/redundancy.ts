@@ -184,7 +184,7 @@ const knownWriting = new WeakMap<
 >();
 
 /** The reachable bricks, except spares and those leaving because their file system is full. */
-function writingBricks(state: ClusterState) {
+export function writingBricks(state: ClusterState) {
   let writing = knownWriting.get(state.bricks);
   if (writing === undefined) {
     const leaving = leavingForSpace(state);

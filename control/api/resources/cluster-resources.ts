@@ -327,7 +327,10 @@ export const brick = z
     leader: z.boolean(),
     boot: about(count, "how often it has started"),
     full: about(z.boolean(), "it takes no new data"),
-    spare: about(z.boolean(), "it stays empty until another brick is lost"),
+    spare: about(
+      z.boolean(),
+      "it stays empty until a brick is rebuilt, or writes need a second copy",
+    ),
     witness: about(z.boolean(), "it only votes: a spare that is never used"),
     rebalancing: about(z.boolean(), "data moves to it, because it is emptier than the others"),
     condition: about(

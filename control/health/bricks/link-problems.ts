@@ -13,6 +13,7 @@ import {
   notedAt,
 } from "../health-input.ts";
 import { brickConditionOf } from "./disk-problems.ts";
+import { rebuildOutlook } from "./rebuild-outlook.ts";
 
 const linksNamedMax = 4;
 const portNames = { peer: "peer", portal: "portal", api: "API" };
@@ -42,7 +43,7 @@ function faultyNetwork(facts: HealthInput, brick: BrickRecord): Finding {
     sinceMs: notedAt(facts, "network_faulty", subject),
     doing: isReachable(brick)
       ? "the brick stays up while the quorum or a map shard needs it, and commands may wait for it"
-      : "the brick counts as down until large messages have passed again for a while",
+      : `the brick counts as down until large messages have passed again for a while; ${rebuildOutlook(facts, [brick])}`,
     advice: `${remedies[impairment === "mtu" ? "mtu" : "lossy"]} on the way to ${peerAddress}`,
     isCause: [linkOf(number), latencyOf(number), ...causesOf([number])],
   };

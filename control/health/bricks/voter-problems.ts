@@ -24,7 +24,8 @@ export function voterProblems(facts: HealthInput): Finding[] {
       subject: "cluster",
       what: `${away.length} of ${counted(voters.length, "voter")} ${isAre(away.length)} down (${named}): if another one fails, the cluster stops`,
       sinceMs: since === 0 ? 0 : wallOf(facts, since),
-      doing: "a voter is replaced only when it counts as lost or is drained",
+      doing:
+        "a voter is replaced only when it is rebuilt, removed or drained, and another brick can vote",
       advice: `start ${named} again`,
       because: causesOf(numbers),
     },

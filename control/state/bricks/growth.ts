@@ -3,15 +3,17 @@ import {
   brickOf,
   type ClusterState,
   isReachable,
+  volumesIn,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isInWritePath } from "../../../brick/cluster/placement/bypass.ts";
-import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
+import { domainCount, domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import {
   isAllMoved,
   isBelowShare,
   strandedBricks,
 } from "../../../brick/cluster/placement/fair-share.ts";
 import { stays, takesNew } from "../../../brick/cluster/placement/placement.ts";
+import { writingBricks } from "../../../brick/cluster/placement/redundancy.ts";
 import { fillOf, isCounting, mayTake } from "../../../brick/cluster/space/brick-space.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
@@ -51,15 +53,36 @@ export function bricksToRebalance(state: ClusterState): BrickRecord[] {
 /** Puts a spare, if there is one, into service for a lost brick. It prefers the same rack. */
 export function withSubstitute(state: ClusterState, lost: BrickRecord): ClusterState {
   if (lost.spare) return state;
-  const spares = Object.values(state.bricks).filter(
-    (brick) => brick.spare && !brick.witness && brick.status === "up" && isReachable(brick),
-  );
+  const spares = readySpares(state);
   const [rackOf] = domainsOf(state).levels;
   const inPlace = spares.filter(({ number }) => rackOf(number) === rackOf(lost.number));
-  const [first] = [...(inPlace.length > 0 ? inPlace : spares)].sort(
-    (a, b) => b.capacityBytes - a.capacityBytes || a.number - b.number,
-  );
+  const [first] = [...inPlace, ...spares];
   return first === undefined ? state : withSpareUsed(state, first);
+}
+
+/**
+ * Uses a spare if absent bricks would leave writes with one copy, or in one failure domain.
+ * It runs within every command, so no gateway ever sees such a state. The spare is not rebalanced,
+ * because a reboot must move no data.
+ */
+export function withSpareForWrites(state: ClusterState): ClusterState {
+  const spares = state.level >= 2 ? readySpares(state) : [];
+  if (spares.length === 0) return state;
+  const { of, count } = domainsOf(state);
+  const writing = writingBricks(state).all;
+  if (count < 2 || domainCount(state, writing) !== 1) return state;
+  if (!volumesIn(state.volumes).some(({ copies }) => copies > 1)) return state;
+  const apart = spares.filter(({ number }) => of(number) !== of(writing[0]!));
+  const [first] = writing.length === 1 ? [...apart, ...spares] : apart;
+  if (first === undefined) return state;
+  return { ...state, bricks: { ...state.bricks, [first.number]: { ...first, spare: false } } };
+}
+
+/** The spares that could take data now, the largest first. */
+function readySpares({ bricks }: ClusterState): BrickRecord[] {
+  return Object.values(bricks)
+    .filter((brick) => brick.spare && !brick.witness && brick.status === "up")
+    .sort((a, b) => b.capacityBytes - a.capacityBytes || a.number - b.number);
 }
 
 export function withSpareUsed(state: ClusterState, spare: BrickRecord): ClusterState {

@@ -271,7 +271,7 @@ export function addBrick(endisk: Command): void {
       "with --bootstrap, in a pod of the Helm release NAME: find the cluster by the Secret NAME-cluster",
     )
     .option("--domain-label <NAME>", "with --kubernetes: the node's label that gives --domain")
-    .option("--spare", "stay empty until another brick is lost, then take its place")
+    .option("--spare", "stay empty until a brick is rebuilt, or writes need a second copy")
     .option("--witness", "only vote: never store data, and open no portal")
     .option(
       "--supervised",

@@ -18,7 +18,7 @@ export function addSetup(endisk: Command): void {
     .option("--domain <NAME>", "failure domain, such as a rack (default: this machine)")
     .option(...deviceClassOption)
     .option("--peer <HOST:PORT...>", "new addresses of the other bricks, if most have changed")
-    .option("--spare", "stay empty until another brick is lost, then take its place")
+    .option("--spare", "stay empty until a brick is rebuilt, or writes need a second copy")
     .option("--witness", "only vote, as the third beside two machines; needs no FOLDER")
     .action(async (folders: string[], options: SetupOptions) => {
       // Import late: it needs a native library that most commands do not use.
