@@ -100,17 +100,19 @@ test("a write that was never answered stays as it was read, whichever machine ha
     const cluster = await start();
     const { primary } = cluster.disk;
     const other = 3 - primary;
-    // Only the primary logs the write.
+    // Only the primary logs it. An unmap leaves repair nothing to do, which would be a change.
     cluster.hold(primary, other);
-    cluster.disk.askWrite(primary, 1, "unanswered");
+    cluster.disk.askUnmap(primary, 1);
     await cluster.run(20);
     cluster.crash(...cluster.bricks);
     cluster.heal();
     const [first, second] = isRead ? [primary, other] : [other, primary];
     await restartOnly(cluster, first);
     const read = await cluster.disk.readText(first, 1);
-    assert.equal(read, isRead ? "unanswered" : "old");
+    assert.equal(read, isRead ? "" : "old");
     if (isRead) {
+      // A later fence logs that the unmap has committed, so the other replica needs a transfer.
+      await cluster.snapshot("later");
       await assertWaits(cluster, second);
       // The shard must become whole again, although its fences still wait for their commit.
       await cluster.bringBack(first);
