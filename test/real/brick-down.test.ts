@@ -65,7 +65,7 @@ test("status and events report a killed brick, and its return", async (t) => {
   assert.match(output, /you: start it again/);
   // The time left is counted in cluster time, which advances in steps.
   await cluster.waitFor("status counts down", async () =>
-    /END: .*if it stays down for another 23 h/.test((await check()).output),
+    /END: .*if it stays down for another 2\d min/.test((await check()).output),
   );
 
   cluster.restartBrick(3);
