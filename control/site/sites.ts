@@ -36,6 +36,8 @@ const refusedHereText =
 export interface PairedConnection extends SiteConnection {
   /** Takes the notice in the other end's first message. Returns why it is refused, or null. */
   admit(expelled: ExpulsionNotice | undefined): Promise<string | null>;
+  /** Why the rules of its site have ended it, or null. */
+  endReason(): string | null;
 }
 
 interface OpenConnection {
@@ -52,7 +54,7 @@ interface Contact {
   nextGreeting?: Promise<string | null>;
   learnedMs: number;
   greetedMs: number;
-  /** This cluster's addresses at the last greeting. */
+  /** This cluster's addresses at the last greeting, unless that has failed. */
   told: readonly string[] | null;
   readonly connections: Set<OpenConnection>;
 }
@@ -149,6 +151,7 @@ export class Sites {
     try {
       const reply = await asked.catch((error: Error) => error.message);
       if (typeof reply === "string") return reply;
+      if (connection.endReason() === refusedHereText) return `${address}: ${refusedHereText}`;
       if (reply === null) return `${address} accepts connections, but does not answer`;
       const why = await connection.admit(reply.expelled);
       if (why !== null) return `${address} is refused: ${why}`;
@@ -203,6 +206,8 @@ export class Sites {
       const mayBeEarly = side === 2 && !Number.isFinite(contact.greetedMs);
       Object.assign(contact, { greetedMs: nowMs, told });
       void this.greet(siteId).then((why) => {
+        // A greeting may carry the news of a forced quorum, so a failed one is repeated soon.
+        if (why !== null) contact.told = null;
         if (why === null) this.#worker.noteProgress(siteId);
         else if (!mayBeEarly) this.#worker.noteError(`${name}: ${why}`, null, siteId);
       });
@@ -296,6 +301,7 @@ export class Sites {
     const paired: PairedConnection = {
       send: (type, body) => connection.send(type, body),
       close,
+      endReason: () => endReason,
       handle: (given) => {
         if (endReason !== null && handlers === null)
           deps.clock.soon(() => given.closed(endReason!));

@@ -241,6 +241,27 @@ test("a lost brick that misses the order to stop gets no session and no failover
   assert.equal((await bern.call("GET /v1/mirrors/{name}", { name })).state, "failing");
 });
 
+test("if both sides have forced a quorum, the later one is told why it is refused, and runs on", async () => {
+  const scene = await MirrorScene.begin("async", {}, { bricks: 3, oslo: small });
+  const { cluster } = scene.bern;
+  cluster.crash(3);
+  cluster.isolate(1);
+  await scene.sites.run(5000);
+  for (const [brick, other] of [
+    [1, 2],
+    [2, 1],
+  ] as const) {
+    await cluster.at(brick).api("POST /v1/force-quorum", { lost: [other, 3], acceptLoss: true });
+    await scene.sites.run(10_000);
+  }
+  const { site } = scene.record(scene.oslo)!;
+  const greet = (brick: number) => scene.sites.complete(cluster.node(brick).sites.greet(site));
+  assert.equal(await greet(1), null);
+  assert.match(String(await greet(2)), /other bricks have forced a quorum/);
+  await scene.sites.run(2000);
+  assert.ok(cluster.nodes.has(2));
+});
+
 test("what lost bricks took or sent before the survivors were heard is compared again", async () => {
   for (const where of sites) {
     const scene = await MirrorScene.begin("remote-sync", {}, twoBricks);
