@@ -17,7 +17,7 @@ export interface SimRun {
 }
 
 /** "all" leaves these out: a run names them in `also`. */
-const extraGroups: readonly DialGroup[] = ["codes", "projects", "blackout"];
+const extraGroups: readonly DialGroup[] = ["codes", "projects", "links", "blackout"];
 
 const shortRun = { dials: "all", short: true } as const;
 
@@ -27,6 +27,7 @@ export const quickSeeds: readonly SimRun[] = [{ ...shortRun, seed: 70_029, brick
 /** The seeds of `npm run test:sim`. */
 export const furtherSeeds: readonly SimRun[] = [
   { ...shortRun, dials: "none", seed: 1, bricks: 3, also: ["blackout"] },
+  { ...shortRun, dials: "none", seed: 104, bricks: 3, also: ["links"] },
   { ...shortRun, seed: 80_666, bricks: 4, smallBatches: true },
   { ...shortRun, seed: 7_100_005, bricks: 7, also: ["codes"] },
   { ...shortRun, seed: 9_300_010, bricks: 6, also: ["codes", "projects"] },

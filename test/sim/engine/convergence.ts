@@ -1,3 +1,4 @@
+import { hasBadLinks } from "../../../brick/cluster/placement/bypass.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 
 /** The cluster must become healthy within this time after a partition, barring other faults. */
@@ -25,7 +26,7 @@ export class Convergence {
   /** When the last fault ended. Null while no recovery is being timed. */
   #sinceMs: number | null = null;
   #calm = false;
-  #isHeldOff = false;
+  #holdCount = 0;
   #over = false;
 
   constructor(cluster: SimCluster, isDisturbed: () => boolean, violation: (what: string) => void) {
@@ -36,14 +37,14 @@ export class Convergence {
 
   /** True while new faults are held off until the cluster is healthy. */
   get calm(): boolean {
-    return this.#calm || this.#isHeldOff;
+    return this.#calm || this.#holdCount > 0;
   }
 
   /** Holds new faults off while the action runs. */
   async holdOff(action: () => Promise<void>): Promise<void> {
-    this.#isHeldOff = true;
+    this.#holdCount += 1;
     await action();
-    this.#isHeldOff = false;
+    this.#holdCount -= 1;
   }
 
   /**
@@ -86,9 +87,9 @@ export class Convergence {
     return (
       world.network.isParted() ||
       bricks.some((brick) => !starting.has(brick) || world.machine(brick).isFrozen) ||
-      // A disk that has hung must be well for a while before its replicas return.
+      // A hung disk and bad links must be well for a while before their brick's replicas return.
       Object.values(this.#cluster.anyNode()?.control.state().bricks ?? {}).some(
-        (it) => it.impairment === "hung",
+        (it) => it.impairment === "hung" || hasBadLinks(it),
       ) ||
       this.#isDisturbed()
     );

@@ -71,6 +71,7 @@ export const dialGroups = [
   "projects",
   "handover",
   "blackout",
+  "links",
   "quorum",
 ] as const;
 export type DialGroup = (typeof dialGroups)[number];

@@ -2,6 +2,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB, sectorsPerGrain } from "../../../brick/sizes.ts";
 import { bootstrapDefault } from "../../../control/control.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { BadLinks } from "./bad-links.ts";
 import { Blackouts } from "./blackout.ts";
 import { Client, type ClientCounts } from "./client.ts";
 import { type CodeChangeCounts, CodeChanges, coldAfterMsOf, fullAfterMs } from "./code-changes.ts";
@@ -89,6 +90,7 @@ export interface SimulationReport {
     TurnoverCounts &
     OlderCopies["counts"] &
     Blackouts["counts"] &
+    BadLinks["counts"] &
     ForcedQuorum["counts"] &
     OccupancyCounts;
   readonly partitions: Readonly<Record<PartitionKind, number>>;
@@ -170,7 +172,7 @@ class Run {
   readonly #turnover: Turnover;
   readonly #disks: DiskTrouble;
   readonly #olderCopies: OlderCopies;
-  readonly #blackouts: Blackouts;
+  readonly #ofMachines: readonly [Blackouts, BadLinks];
   readonly #occupancy: Occupancy;
   readonly #quorum: ForcedQuorum;
   readonly #morePrng: Prng;
@@ -254,7 +256,8 @@ class Run {
     this.#quorum = new ForcedQuorum(this.#cluster, options);
     const atlas = new FaultAtlas(this.#cluster);
     this.#turnover = new Turnover(scene, this.#dials, atlas, volumeName);
-    this.#blackouts = new Blackouts(scene, { atlas, convergence: this.#convergence, isHarmed });
+    const deps = { atlas, convergence: this.#convergence, isHarmed };
+    this.#ofMachines = [new Blackouts(scene, deps), new BadLinks(scene, deps)];
     this.#olderCopies = new OlderCopies(scene, this.#dials, atlas);
     this.#disks = new DiskTrouble(scene, this.#dials, atlas, (prng, brick) =>
       this.#turnover.giveUp(prng, brick),
@@ -376,7 +379,8 @@ class Run {
         ...this.#disks.counts,
         ...this.#turnover.counts,
         ...this.#olderCopies.counts,
-        ...this.#blackouts.counts,
+        ...this.#ofMachines[0].counts,
+        ...this.#ofMachines[1].counts,
         ...this.#occupancy.counts,
         ...this.#quorum.counts,
       },
@@ -434,7 +438,7 @@ class Run {
       ...this.#turnover.run(this.#morePrng.fork()),
       ...this.#disks.run(this.#morePrng.fork()),
       this.#olderCopies.run(this.#morePrng.fork()),
-      this.#blackouts.run(this.#options, this.#clients[0]!),
+      ...this.#ofMachines.map((faults) => faults.run(this.#options, this.#clients[0]!)),
       ...this.#occupancy.run(this.#options.hours * 3_600_000),
       ...(this.#codes?.run(this.#options.hours * 3_600_000) ?? []),
       ...(this.#tenant?.run() ?? []),

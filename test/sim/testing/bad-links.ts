@@ -4,22 +4,32 @@ import type { SimCluster } from "../sim-cluster.ts";
 
 export const soundLink: PacketDials = { losesLarge: false, packetLoss: 0 };
 
-/** For a while, the links of the brick lose packets: by default all links, in both directions. */
+/** Some links of a brick. By default all are meant, in both directions. */
+interface Links {
+  readonly peers?: readonly BrickNumber[];
+  readonly ways?: "both" | "in" | "out";
+}
+
+export function setLinks(
+  { world, bricks }: SimCluster,
+  brick: BrickNumber,
+  dials: Partial<PacketDials>,
+  { peers = bricks, ways = "both" }: Links = {},
+): void {
+  for (const peer of peers.filter((other) => other !== brick)) {
+    if (ways !== "in") world.network.set(brick, peer, dials);
+    if (ways !== "out") world.network.set(peer, brick, dials);
+  }
+}
+
+/** Makes the links lose packets for a while. */
 export function spoilLinks(
   cluster: SimCluster,
   brick: BrickNumber,
   fault: Partial<PacketDials>,
   forMs: number,
-  { peers = cluster.bricks, ways = "both" as "both" | "in" | "out" } = {},
+  links?: Links,
 ): void {
-  const { network } = cluster.world;
-  const others = peers.filter((peer) => peer !== brick);
-  const set = (dials: Partial<PacketDials>) => {
-    for (const peer of others) {
-      if (ways !== "in") network.set(brick, peer, dials);
-      if (ways !== "out") network.set(peer, brick, dials);
-    }
-  };
-  set(fault);
-  cluster.world.after(forMs, () => set(soundLink));
+  setLinks(cluster, brick, fault, links);
+  cluster.world.after(forMs, () => setLinks(cluster, brick, soundLink, links));
 }
