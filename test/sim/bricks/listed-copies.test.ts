@@ -227,6 +227,20 @@ test("a chunk that has left the map is no damage, though a reader with an old re
   );
 });
 
+test("the checks ask for no copies of a record that nothing reads any more", async () => {
+  const cluster = await begin();
+  const key = chunkKey(await cluster.disk.write(0, grainBytes));
+  await cluster.snapshot("kept");
+  await cluster.disk.write(0, grainBytes);
+  for (const { store } of cluster.nodes.values()) store.chunks.drop(key);
+  assert.equal(badCopies(cluster).length, 2);
+  // No walk drops the record.
+  for (const { workers } of cluster.nodes.values()) workers.stop();
+  await cluster.api("POST /v1/snapshots/{name}/delete", { name: "kept" });
+  assert.ok(extentsOf(cluster).some((extent) => extent.key.equals(key)));
+  assert.deepEqual([badCopies(cluster), shortOfCopies(cluster)], [[], null]);
+});
+
 test("fragments count as complete on the only machine that there is", async () => {
   const cluster = await startForCodes({ bricks: 3, machines: ["m", "m", "m"] });
   await protect(cluster, { dataFragments: 2 });

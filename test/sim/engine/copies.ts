@@ -1,8 +1,12 @@
 import { Branches } from "../../../brick/cluster/branches.ts";
+import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { mayPinCatchUp, pinsOfShard } from "../../../brick/cluster/placement/pins.ts";
 import { pinsOfRecord, redundancyOf } from "../../../brick/cluster/placement/redundancy.ts";
 import { chunksOf } from "../../../brick/map/messages/entry.ts";
+import { readPartOf } from "../../../brick/map/replica/needed-records.ts";
 import { isComplete } from "../../../brick/map/replica/replica.ts";
+import type { Replica } from "../../../brick/map/replica/replica-state.ts";
+import type { TableEntry } from "../../../brick/map/table/cached-records.ts";
 import { hasChunk, hasStoredChunk } from "../../../brick/map/table/grain.ts";
 import { partsOf } from "../../../brick/map/table/stored-parts.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
@@ -71,7 +75,7 @@ function firstShort(cluster: SimCluster, machinesMin: number, goal: CopyGoal): s
           : new Set(good).size >= width &&
             (!isApart ||
               machines.groups(good).every(({ length }) => good.length - length >= dataFragments));
-      if (isWhole || wanted === 0) continue;
+      if (isWhole || wanted === 0 || !isRead(replica, state, entry)) continue;
       const what = `${key.toString("hex", 0, 6)} of branch ${branch} grain ${grain}`;
       const needs =
         dataFragments === undefined
@@ -88,6 +92,11 @@ function firstShort(cluster: SimCluster, machinesMin: number, goal: CopyGoal): s
 function machinesCarry({ machines, bricks }: SimCluster, width: number, parity: number): boolean {
   const taken = machines.groups(bricks).map(({ length }) => Math.min(length, parity));
   return taken.reduce((sum, count) => sum + count, 0) >= width;
+}
+
+/** The chunks of a record that nothing reads are garbage, and may be swept before it is dropped. */
+export function isRead(replica: Replica, state: ClusterState, entry: TableEntry): boolean {
+  return readPartOf(replica, new Branches(), state, entry) !== null;
 }
 
 /** Every map record, as the running primaries have it. */

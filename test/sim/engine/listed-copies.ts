@@ -1,12 +1,11 @@
 import { isIntact } from "../../../brick/chunk/fragment.ts";
-import { Branches } from "../../../brick/cluster/branches.ts";
 import { segmentPath } from "../../../brick/log/segment-files.ts";
 import { type Extent, hasStoredChunk } from "../../../brick/map/table/grain.ts";
 import { partsOf } from "../../../brick/map/table/stored-parts.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
 import type { SimCluster } from "../sim-cluster.ts";
-import { ledRecords } from "./copies.ts";
+import { isRead, ledRecords } from "./copies.ts";
 
 /** Good bytes are hashed again after this time. Their index entry and file are checked always. */
 const hashedKeptMs = 10_000;
@@ -34,13 +33,13 @@ export class ListedCopies {
     this.#mayHaveRot = mayHaveRot;
   }
 
-  /** The bad copies in all shards that have a primary. */
+  /** The bad copies of data that anything reads, in all shards that have a primary. */
   all(): BadCopy[] {
-    const branches = new Branches();
     const { state } = this.#cluster;
-    return [...ledRecords(this.#cluster)]
-      .filter(({ entry }) => branches.copiesOf(state, entry.branch) !== null)
-      .flatMap(({ entry }) => entry.value.extents.flatMap((extent) => this.of(entry, extent)));
+    return [...ledRecords(this.#cluster)].flatMap(({ replica, entry }) => {
+      const bad = entry.value.extents.flatMap((extent) => this.of(entry, extent));
+      return bad.length > 0 && isRead(replica, state, entry) ? bad : [];
+    });
   }
 
   first(): string | null {

@@ -10,6 +10,7 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
+import { isRead } from "./copies.ts";
 import { ListedCopies } from "./listed-copies.ts";
 import { choosePortal, type Place, patiently, pause, type Scene } from "./scene.ts";
 
@@ -201,10 +202,12 @@ function mapBreaches(cluster: SimCluster, listed: ListedCopies): Map<string, Bre
         cluster.options.copies,
       );
       for (const extent of value.extents.filter(hasChunk)) {
-        for (const { name, isCutOff, what } of wanted > 0 ? listed.of(entry, extent) : [])
-          note(name, isCutOff ? "cutOff" : "listed", what);
+        const bad = wanted > 0 ? listed.of(entry, extent) : [];
         const { key } = extent;
         const copies = copiesOn(running, extent);
+        if ((copies < wanted || bad.length > 0) && !isRead(primary.replica, state, entry)) break;
+        for (const { name, isCutOff, what } of bad)
+          note(name, isCutOff ? "cutOff" : "listed", what);
         if (copies >= wanted) continue;
         const name = key.toString("hex", 0, 6);
         const what = `chunk ${name} of branch ${branch} grain ${grain} has ${copies} copies`;
