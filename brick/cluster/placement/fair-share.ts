@@ -30,9 +30,10 @@ export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
 }
 
 /** The bricks that hosts cannot use, or that a drain or a rebuild cannot while one is running. */
-export function closedBricks({ bricks }: ClusterState): BrickRecord[] {
+export function closedBricks({ bricks, level }: ClusterState): BrickRecord[] {
   const all = Object.values(bricks);
-  const isMoving = all.some(({ moving }) => moving);
+  // `beginRebalance` is applied by this, and bricks of level 1 know only full ones.
+  const isMoving = level >= 2 && all.some(({ moving }) => moving);
   return all.filter((brick) => brick.full || (isMoving && !mayTake(brick, "repair")));
 }
 

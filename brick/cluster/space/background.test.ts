@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BrickRecord } from "../cluster-state.ts";
+import type { BrickRecord, ClusterState } from "../cluster-state.ts";
+import { closedBricks } from "../placement/fair-share.ts";
 import { mayMove } from "./background.ts";
 import { mayTake, noPressure } from "./brick-space.ts";
 
@@ -22,4 +23,10 @@ test("a rebuild counts hidden bytes as free, and other background work does not"
   const scattered = brick(800, 100);
   assert.deepEqual([mayTake(scattered, "repair"), mayTake(scattered, "background")], [true, false]);
   assert.equal(mayTake(brick(870), "repair"), false);
+});
+
+test("a drain makes rebalancing relieve a tight brick only from feature level 2 on", () => {
+  const bricks = { 1: brick(900), 2: { ...brick(100), moving: true } };
+  const closedAt = (level: number) => closedBricks({ bricks, level } as unknown as ClusterState);
+  assert.deepEqual([closedAt(1), closedAt(2)], [[], [bricks[1]]]);
 });
