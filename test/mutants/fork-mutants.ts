@@ -55,6 +55,13 @@ export const forkMutants: readonly Mutant[] = [
       scenario: unanswered,
     },
     {
+      name: "fallback: a write waits for ever for a rehint",
+      file: "brick/map/replica/requests.ts",
+      text: "if (mayBeHeld)",
+      instead: "if (false)",
+      scenario: "a write does not wait for a rehint that the fallback holds back",
+    },
+    {
       name: "fallback: a fence outdates it",
       file: "brick/map/replica/fallback.ts",
       text: 'kind === "fence" || ',

@@ -60,7 +60,7 @@ function inheritedLog({ metadata: { starts } }: Replica, { view }: Fallback): Fa
   return { op, starts: starts.slice(-fallbackStartsMax) };
 }
 
-/** Whether nothing waits for the entry's commit. The rehints are those that begin a view. */
+/** Whether the entry can stay pending. The rehints are those that begin a view. */
 function mayWait({ kind, op }: Entry, { startOp, hintedOp }: Primary): boolean {
   if (kind === "rehint") return op <= Math.max(startOp, hintedOp);
   return kind === "fence" || kind === "retire";
@@ -105,6 +105,8 @@ export function planFallback(
   const { bricks, logEnd, isOutdated } = fallback;
   const complete = reports
     .filter((it) => bricks.includes(it.brick) && !it.damaged && it.baseOp === it.commitOp)
+    // A replica that was emptied has accepted no view, and must not pass for the shard's content.
+    .filter(({ accepted }) => accepted > 0)
     .sort((a, b) => b.accepted - a.accepted || b.lastOp - a.lastOp);
   const alone = (report: ReplicaReport, fallsBack: "current" | "outdated") => {
     const decision = planMerge([], [report], true);

@@ -1,5 +1,6 @@
 import { type Point, replicasOf } from "../../cluster/cluster-state.ts";
 import { isTooOld } from "../../cluster/epochs.ts";
+import { currentFallback } from "../../cluster/records/fallback.ts";
 import { joined } from "../../memory/parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Entry } from "../messages/entry.ts";
@@ -170,6 +171,9 @@ function repeatAfter(
     role.pendingBytes -= bytes;
     replica.effects.soon(repeat);
   });
+  // A fallback may hold a rehint back until an entry outdates it, as this request's would.
+  const mayBeHeld = entry.kind === "rehint" && currentFallback(replica.view!) !== undefined;
+  if (mayBeHeld) propose(replica, role, { kind: "noop", branch: entry.branch }, () => {});
 }
 
 /**

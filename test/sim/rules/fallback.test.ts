@@ -146,6 +146,14 @@ test("a write waits until the cluster state knows that the other machine misses 
   assert.equal(await cluster.answerTo(write, 1000), "good");
 });
 
+test("a write does not wait for a rehint that the fallback holds back", async () => {
+  const cluster = await start();
+  // The restart makes the last write pending again, so the view begins with its rehint.
+  await assertServes(cluster, 2);
+  await cluster.snapshot("before");
+  assert.equal(await cluster.answerTo(cluster.disk.askWrite(2, 1, "new"), 1000), "good");
+});
+
 test("a machine that has missed a write waits, and status says what it would cost to go on", async () => {
   const cluster = await start();
   await cluster.takeDown(1);
