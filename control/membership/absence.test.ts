@@ -3,6 +3,7 @@ import { test } from "node:test";
 import type { BrickRecord } from "../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../brick/cluster/placement/failure-domain.ts";
 import { leavingForSpace } from "../../brick/cluster/placement/full-bricks.ts";
+import { isDegraded } from "../../brick/upkeep/rewrite/compaction-plan.ts";
 import { TestCluster } from "../state/testing/test-cluster.ts";
 import { absenceCommand } from "./absence.ts";
 import { defaultTiming } from "./membership.ts";
@@ -38,6 +39,14 @@ test("at feature level 1, a silent brick is declared lost after a day, as older 
   const dueAfter = (ms: number) =>
     absenceCommand(state, brick, defaultTiming, brick.downSinceMs + ms)?.type;
   assert.deepEqual([dueAfter(dayMs - 1), dueAfter(dayMs)], [undefined, "brickFailed"]);
+});
+
+test("a rebuild does not let compaction replace a copy on the absent brick by none", () => {
+  const cluster = new TestCluster(2);
+  cluster.down(2);
+  cluster.ok({ type: "beginRebuild", number: 2 });
+  const [wanted, now] = [2, 1].map((copies) => ({ copies, pins: [] }));
+  assert.ok(isDegraded(cluster.state, { holders: [1, 2] }, wanted!, now!));
 });
 
 function timeOut(cluster: TestCluster, number: number): void {

@@ -121,11 +121,12 @@ export function redundancyNow(state: ClusterState, { copies, pins }: Redundancy)
 /** Whether a rewrite now would leave the chunk with fewer copies, or without its pinned one. */
 export function isDegraded(
   state: ClusterState,
-  { holders }: Source,
+  { holders }: Pick<Source, "holders">,
   wanted: Redundancy,
   now: Redundancy,
 ): boolean {
-  const staying = holders.filter((brick) => stays(state, brick));
+  // A brick that is being rebuilt may return with its copy.
+  const staying = holders.filter((it) => stays(state, it) || brickOf(state, it)?.status === "down");
   const losesPin = wanted.pins.some((pin) => staying.includes(pin) && !now.pins.includes(pin));
   return losesPin || now.copies < Math.min(wanted.copies, staying.length);
 }
