@@ -129,6 +129,16 @@ export class SegmentPreparation {
     }
   }
 
+  /** Looks for a quota or a lack of inodes, which an idle log would not meet. */
+  async watchLimits(): Promise<void> {
+    try {
+      if (!this.isDiskFull) await this.#checkLimits(this.floorBytes);
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      this.#noteDiskFull(error);
+    }
+  }
+
   /** The disk counts as full at least until the returned function says that the write is done. */
   noteRefusedWrite(error: NoSpaceError): () => void {
     this.isRefusing = true;

@@ -156,6 +156,11 @@ export class Segments {
     this.#preparation.noteFreeSpace(freeBytes);
   }
 
+  /** Looks for a quota or a lack of inodes, which an idle log would not meet. */
+  watchLimits(): Promise<void> {
+    return this.#preparation.watchLimits();
+  }
+
   /** The disk counts as full at least until the returned function says that the write is done. */
   noteRefusedWrite(error: NoSpaceError): () => void {
     return this.#preparation.noteRefusedWrite(error);

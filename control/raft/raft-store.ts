@@ -81,8 +81,8 @@ const groupBytesMax = raftLimits.logFileBytesMax;
  *
  * The current log file is preallocated with zeros, and the state files never grow, so a server
  * keeps running for a while on a full file system. When the preallocation is used up it waits for
- * space, like a server with a slow disk. If a write or its flush finds no space, both are repeated at
- * the same offset. A flush alone is never repeated: it could succeed without the data.
+ * space, like a server with a slow disk. If a write or its flush finds no space, both are repeated
+ * at the same offset. A flush alone is never repeated: it could succeed without the data.
  */
 export class RaftStore {
   readonly #options: StoreOptions;

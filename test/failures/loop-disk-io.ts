@@ -3,14 +3,11 @@ import { join } from "node:path";
 import { runTool } from "../harness/run-tool-io.ts";
 import { CannotRun } from "./scenarios.ts";
 
-/** An ext4 file system on a loop device, which can be filled or turned read-only. */
+/** A file system on a loop device, which can be filled or turned read-only. */
 
-const programs = [
-  "/usr/sbin/mkfs.ext4",
-  "/usr/sbin/e2fsck",
-  "/usr/bin/mount",
-  "/usr/bin/fallocate",
-];
+export const ext4 = ["/usr/sbin/mkfs.ext4", "-q", "-F", "-m", "0"] as const;
+
+const programs = ["/usr/sbin/e2fsck", "/usr/bin/mount", "/usr/bin/fallocate"];
 const unmountAttemptsMax = 50;
 
 export class LoopDisk {
@@ -19,14 +16,19 @@ export class LoopDisk {
   #mounted = false;
 
   /** Creates and mounts the file system. `folder` need not exist. */
-  static async make(image: string, folder: string, bytes: number): Promise<LoopDisk> {
+  static async make(
+    image: string,
+    folder: string,
+    bytes: number,
+    [mkfs, ...options]: readonly [string, ...string[]] = ext4,
+  ): Promise<LoopDisk> {
     requireRoot("a file system of a brick's own is mounted");
-    const missing = programs.filter((path) => !existsSync(path));
+    const missing = [mkfs, ...programs].filter((path) => !existsSync(path));
     if (missing.length > 0) throw new CannotRun(`missing here: ${missing.join(" ")}`);
     const disk = new LoopDisk(image, folder);
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     await run("truncate", "-s", String(bytes), image);
-    await run("/usr/sbin/mkfs.ext4", "-q", "-F", "-m", "0", image);
+    await run(mkfs, ...options, image);
     await disk.mount();
     return disk;
   }
@@ -39,6 +41,12 @@ export class LoopDisk {
   async mount(): Promise<void> {
     await run("mount", "-o", "loop", this.#image, this.#folder);
     this.#mounted = true;
+  }
+
+  /** Unmounts it under the processes that use it. */
+  async detach(): Promise<void> {
+    await run("umount", "--lazy", this.#folder);
+    this.#mounted = false;
   }
 
   get #ballast(): string {

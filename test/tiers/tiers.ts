@@ -208,6 +208,8 @@ export const tiers: readonly Tier[] = [
       mmdebstrap: "/usr/bin/mmdebstrap",
       "systemd-container": "/usr/bin/systemd-nspawn",
       nftables: "/usr/sbin/nft",
+      xfsprogs: "/usr/sbin/mkfs.xfs",
+      "btrfs-progs": "/usr/sbin/mkfs.btrfs",
       iproute2: "/usr/bin/ip",
       e2fsprogs: "/usr/sbin/mkfs.ext4",
       git: "/usr/bin/git",

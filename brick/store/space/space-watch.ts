@@ -8,6 +8,8 @@ import type { StartupReserve } from "./startup-reserve.ts";
 
 /** How often the free space is checked. */
 const checkEveryMs = 500;
+/** How often quotas and inodes are checked. That creates a file, so it costs more. */
+const limitsEveryMs = 30_000;
 /** Growth by this share of the capacity is reported at once, so gateways do not overfill it. */
 const grownShare = 1 / 64;
 /** The pause between steps of refilling the file that reserves space for the next startup. */
@@ -30,6 +32,7 @@ export class SpaceWatch {
   #wasFull = false;
   #wasShort = false;
   #reportedBytes = 0;
+  #limitsDueMs = Number.NEGATIVE_INFINITY;
   readonly worker: Worker;
 
   constructor(deps: WatchDeps) {
@@ -70,6 +73,10 @@ export class SpaceWatch {
     const freeBytes = await platform.disk.freeBytes();
     const { indexDisk } = platform.disk;
     const indexFreeBytes = indexDisk === undefined ? freeBytes : await indexDisk.freeBytes();
+    if (platform.clock.nowMs() >= this.#limitsDueMs) {
+      this.#limitsDueMs = platform.clock.nowMs() + limitsEveryMs;
+      await segments.watchLimits();
+    }
     if (this.worker.isStopped) return null;
     segments.noteFreeSpace(freeBytes);
     indexSpace.noteFreeSpace(indexFreeBytes);
