@@ -88,14 +88,15 @@ export class StatusWatch {
         await pause(this.#scene, afterMs());
       }
     };
+    const write = () => this.#write(volumeName, sector);
     const atRandom = () => 2 * pauseMs * this.#prng.unit();
     Promise.all([
       repeat(
         async () => this.#updateBreaches(),
         () => checkEveryMs,
       ),
-      repeat(() => this.#checkStatus(), atRandom),
-      repeat(() => this.#write(volumeName, sector), atRandom),
+      repeat(() => this.#checkStatus(write), atRandom),
+      repeat(write, atRandom),
     ]).catch((error) => this.#scene.violation(`status threw: ${error?.stack ?? error}`));
   }
 
@@ -117,7 +118,7 @@ export class StatusWatch {
     this.#open = new Map(dated);
   }
 
-  async #checkStatus(): Promise<void> {
+  async #checkStatus(write: () => Promise<void>): Promise<void> {
     const { nodes, world } = this.#scene.cluster;
     if (nodes.size === 0) return;
     const node = this.#prng.pick([...nodes.values()]);
@@ -135,6 +136,11 @@ export class StatusWatch {
     const { state, dataIsSafe } = reply.value.health;
     for (const { kind, what, sinceMs } of known) {
       if (state !== "ok" && !(kind === "unreadable" && dataIsSafe)) continue;
+      if (kind === "writes") {
+        // The portal may have recovered since its last write failed.
+        await write();
+        if (this.#refusing === null) continue;
+      }
       const said = state === "ok" ? "OK" : "that the data are safe";
       const forMs = Math.round(askedMs - sinceMs);
       const told = reply.value.health.problems.map((problem) => problem.what).join("; ");
