@@ -47,6 +47,7 @@ export interface ControlOptions {
   /** This brick's view of its own health. */
   health(): BrickHealth;
   diskLatency?(): Keepalive["diskLatency"];
+  lastHolders?(): Keepalive["lastHolders"];
   isDisconnected?(brick: BrickNumber): boolean;
   /** See `LinkWatch.examine`. */
   examineLink?(brick: BrickNumber, sinceMs: number): boolean;

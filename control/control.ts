@@ -8,6 +8,7 @@ import { Expulsion } from "./membership/expulsion.ts";
 import { type KeepaliveAnswer, keepaliveMessage } from "./membership/keepalive.ts";
 import { KeepaliveSender } from "./membership/keepalive-sender.ts";
 import { endLease, isLeaseValid, noLease, reachVersion, takeGrant } from "./membership/lease.ts";
+import { blameForLinks } from "./membership/link-blame.ts";
 import { defaultTiming, type MembershipTiming } from "./membership/membership.ts";
 import { addressesFile, readPeers, writePeers } from "./membership/peer-files.ts";
 import { type PeerAddress, peersOf } from "./membership/peers.ts";
@@ -490,11 +491,11 @@ export class Control {
     const garbage = this.#options.garbage?.();
     const changed = this.#options.changedVolumes?.() ?? [];
     const health = this.#options.health();
+    const ownReport = new Map(health.badLinks && [[superblock.brick, health.badLinks]]);
     // The leader's refusal may never get through bad links.
     const unleasedMs = this.unleasedMs(this.#options.platform.clock.nowMs());
-    if ((health.badLinks?.length ?? 0) > 1 && unleasedMs > this.timing.leaseMs) {
-      this.#setOutOfService(true);
-    }
+    const isCutOff = blameForLinks(this.state(), ownReport).has(superblock.brick);
+    if (isCutOff && unleasedMs > this.timing.leaseMs) this.#setOutOfService(true);
     return {
       clusterId: superblock.clusterId,
       ...this.#brickFacts(),
@@ -511,6 +512,7 @@ export class Control {
       ...(changed.length > 0 && { changed: [...changed] }),
       health,
       diskLatency: this.#options.diskLatency?.(),
+      lastHolders: this.#options.lastHolders?.(),
     };
   }
 

@@ -185,15 +185,18 @@ export class Impairments {
   #chooseKeptDown(state: ClusterState, verdicts: readonly Verdict[]): void {
     const isGrave = ({ impairment }: Verdict) => impairment !== null && impairment in refusals;
     const isOut = ({ brick }: Verdict) => !isReachable(brick) || this.#keptDown.has(brick.number);
-    // A brick that seems well does not wait out its time while another one fails.
+    const grave = verdicts.filter(isGrave);
+    // A brick that seems well does not wait out its time if it may have the last copy of data.
     const failsAnother = verdicts.some((it) =>
       isGrave(it) ? it.isUseless : it.brick.status === "down",
     );
-    const grave = verdicts.filter(isGrave);
+    const mayWait = ({ brick }: Verdict) =>
+      !failsAnother &&
+      ![...this.#reports.values()].some(({ lastHolders }) => lastHolders?.includes(brick.number));
     const keptDown = new Map<BrickNumber, Impairment>();
     for (const verdict of [...grave.filter(isOut), ...grave.filter((it) => !isOut(it))]) {
       const { brick, impairment, isUseless } = verdict;
-      const isDue = isUseless || (isOut(verdict) && !failsAnother);
+      const isDue = isUseless || (isOut(verdict) && mayWait(verdict));
       if (!isDue || isNeeded(state, brick.number, new Set(keptDown.keys()))) continue;
       keptDown.set(brick.number, impairment!);
     }

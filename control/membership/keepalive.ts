@@ -58,6 +58,8 @@ const keepalive = z.object({
   health: brickHealth,
   /** See `DiskLatency`. */
   diskLatency: z.object({ bestMs: counter, worstMs: counter, pendingMs: counter }).optional(),
+  /** Impaired bricks that are down with the last copy of a chunk, in the shards that it leads. */
+  lastHolders: z.array(counter).max(limits.bricks.max).optional(),
   /** Garbage that waits for collection. Absent if there is too little to collect. */
   garbage: z
     .object({

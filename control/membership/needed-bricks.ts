@@ -5,6 +5,7 @@ import {
   type ShardRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import type { Repair } from "../../brick/upkeep/repair/repair.ts";
 import { holdsReplica, isDamaged } from "../state/shards/shard-commands.ts";
 
 /**
@@ -21,6 +22,18 @@ export function isNeeded(
   const voters = Object.values(state.bricks).flatMap((it) => (it.voter ? it.number : []));
   if (voters.includes(number) && 2 * voters.filter(stays).length <= voters.length) return true;
   return state.shards.some((shard) => holdsReplica(shard, number) && !isServedBy(shard, stays));
+}
+
+/** The impaired bricks that are down with data of which no running brick has a copy, if any. */
+export function lastHolders(state: ClusterState, repair: Repair): BrickNumber[] | undefined {
+  const out = Object.values(state.bricks).filter((it) => it.impairment && !isReachable(it));
+  if (out.length === 0) return undefined;
+  const { thinHolders, singleHolders } = repair.progress();
+  const unread = thinHolders.filter(
+    (bricks) => !bricks.some((it) => isReachable(state.bricks[it])),
+  );
+  const holders = new Set([...singleHolders, ...unread.flat()]);
+  return out.map(({ number }) => number).filter((number) => holders.has(number));
 }
 
 /** Whether these bricks have a complete replica, or can merge one from the logs of each view. */

@@ -53,6 +53,7 @@ import { reportDiskFailure, serveDiskFailures } from "../membership/disk-failure
 import { refuseIfExpelled } from "../membership/expulsion.ts";
 import { LineageGuard } from "../membership/lineage-guard.ts";
 import type { MembershipTiming } from "../membership/membership.ts";
+import { lastHolders } from "../membership/needed-bricks.ts";
 import { Mirrors } from "../mirror/mirrors.ts";
 import { openRaft } from "../raft/raft-driver.ts";
 import { Sites } from "../site/sites.ts";
@@ -232,6 +233,8 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
       isStarved: loopDelay.isStarved,
     }),
     diskLatency: () => started?.services.diskProbe.latency(),
+    lastHolders: () =>
+      started ? lastHolders(control!.state(), started.services.repair) : undefined,
     isDisconnected: (brick) => machine.network.isDisconnected?.(brick) === true,
     examineLink: (brick, sinceMs) => links.examine(brick, sinceMs),
     changedVolumes: () => map.changedVolumes(),

@@ -80,6 +80,17 @@ test("a brick with bad links returns when the quorum needs it", async () => {
   await cluster.until(() => !cluster.isDown(sick), 10_000);
 });
 
+test("sound bricks keep their sessions through a gap in their leases", async () => {
+  const cluster = await SimCluster.start({ bricks: 4, machines: ["a", "b", "c", "c"] });
+  for (const brick of [3, 4])
+    spoilLinks(cluster, brick, { packetLoss: 0.3 }, 60_000, { peers: [1, 2] });
+  await cluster.until(() => cluster.node(1).links.badLinks().length === 2);
+  cluster.crash(3, 4);
+  cluster.isolate(1);
+  await cluster.run(6000);
+  assert.ok(!cluster.isLeased(1) && !cluster.node(1).control.isOutOfService);
+});
+
 test("before feature level 2, links and addresses leave nothing new in the state", async () => {
   const cluster = await SimCluster.start({ levelsOf: () => ({ ...ownLevels, newest: 1 }) });
   spoilLinks(cluster, 3, { packetLoss: 0.1 }, 20_000);

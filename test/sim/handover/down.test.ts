@@ -111,6 +111,20 @@ test("a hung brick stays up while it has the last replica of a shard", async () 
   );
 });
 
+test("a brick that is well again returns at once if it has the last copy of data", async () => {
+  const cluster = await SimCluster.start({ bricks: 2, shardCount: 1, copyBytesPerSecondMax: 1024 });
+  await cluster.join({ witness: true });
+  await cluster.until(() => Object.values(cluster.state.bricks).every(({ voter }) => voter));
+  await cluster.takeDown(portal);
+  await useFor(cluster, victim, 100, true);
+  await cluster.disk.fill(100, { through: victim });
+  await cluster.bringBack(portal);
+  cluster.sicken(victim, Infinity, 14_000);
+  await cluster.run(13_900);
+  assert.ok(cluster.isDown(victim));
+  await cluster.until(() => !cluster.isDown(victim), 2000);
+});
+
 test("a brick that is well again returns at once when another one goes down", async () => {
   const cluster = await SimCluster.start({ bricks: 4 });
   const sick = cluster.nonVoter;
