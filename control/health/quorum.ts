@@ -29,7 +29,7 @@ export async function noQuorumText({ control, calls, number }: BrickNode): Promi
   const mute =
     older.length === 0
       ? ""
-      : `. ${capital(bricksText(older))} started from an older copy, and cannot vote until other voters have elected a leader: see "An older copy of a brick" in docs/failures.md`;
+      : `. ${capital(bricksText(older))} started from an older copy, and cannot vote until other voters have elected a leader: see "An older copy of a brick" in docs/guides/machines.md`;
   const cause = `no quorum of the control plane answers: ${most} ${needed}${slow}${mute}`;
   if (silent.length === 0) return cause;
   const named = silent.map(
