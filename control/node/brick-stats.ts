@@ -411,7 +411,7 @@ export function areCopiesMissing(stats: ReadonlyMap<number, BrickStats>): boolea
 }
 
 /** The free space of the answering bricks that take data: no spares, and none that are leaving. */
-export function freeBytesByBrick(
+function freeBytesByBrick(
   state: ClusterState,
   stats: ReadonlyMap<number, BrickStats>,
 ): Map<number, number> {
