@@ -4,6 +4,7 @@ import type { BrickRecord } from "../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../brick/cluster/placement/failure-domain.ts";
 import { leavingForSpace } from "../../brick/cluster/placement/full-bricks.ts";
 import { isDegraded } from "../../brick/upkeep/rewrite/compaction-plan.ts";
+import { withLayout } from "../state/testing/machine-layout.ts";
 import { TestCluster } from "../state/testing/test-cluster.ts";
 import { absenceCommand } from "./absence.ts";
 import { defaultTiming } from "./membership.ts";
@@ -39,6 +40,28 @@ test("at feature level 1, a silent brick is declared lost after a day, as older 
   const dueAfter = (ms: number) =>
     absenceCommand(state, brick, defaultTiming, brick.downSinceMs + ms)?.type;
   assert.deepEqual([dueAfter(dayMs - 1), dueAfter(dayMs)], [undefined, "brickFailed"]);
+});
+
+test("no timer begins a rebuild that could only copy inside one other machine", () => {
+  const cases: [string, number[], Partial<BrickRecord>, boolean][] = [
+    ["aabb", [1, 2], {}, false],
+    ["abb", [1], {}, false],
+    ["abb", [1, 2], {}, false],
+    ["abb", [1, 2, 3], {}, false],
+    ["abb", [1], { hasFailedDisk: true }, true],
+    ["aabb", [1], {}, true],
+    ["aabbc", [1, 2], {}, true],
+    ["aaa", [1], {}, true],
+  ];
+  for (const [layout, down, condition, begins] of cases) {
+    const cluster = new TestCluster(layout.length);
+    for (const number of down) cluster.down(number);
+    const laid = withLayout(cluster.state, layout);
+    const brick = { ...laid.bricks[1]!, ...condition };
+    const state = { ...laid, bricks: { ...laid.bricks, 1: brick } };
+    const command = absenceCommand(state, brick, defaultTiming, brick.downSinceMs + dayMs);
+    assert.equal(command !== null, begins, `${layout} without ${down}`);
+  }
 });
 
 test("a rebuild does not let compaction replace a copy on the absent brick by none", () => {

@@ -1,5 +1,6 @@
 import type { BrickRecord, ClusterState } from "../../brick/cluster/cluster-state.ts";
 import type { Command } from "../state/commands.ts";
+import { isIrreplaceable } from "../state/shards/fallbacks.ts";
 import { looksDrained } from "./drained.ts";
 
 /**
@@ -16,7 +17,7 @@ export interface AbsenceTiming {
 }
 
 /** The feature level that has `beginRebuild`. Below it, only `brickFailed` starts a rebuild. */
-export const rebuildLevel = 2;
+const rebuildLevel = 2;
 
 /** The waits that hold in this cluster. A time that an operator has set replaces both. */
 export function absenceTimingOf(state: ClusterState, defaults: AbsenceTiming): AbsenceTiming {
@@ -44,6 +45,7 @@ export function absenceCommand(
   const timing = absenceTimingOf(state, defaults);
   if (rebuildSinceMs === undefined) {
     if (clusterNowMs < rebuildDueMs(brick, timing)) return null;
+    if (isIrreplaceable(state, number)) return null;
     return { type: state.level < rebuildLevel ? "brickFailed" : "beginRebuild", number };
   }
   if (moving || clusterNowMs - downSinceMs < timing.permanentAfterMs) return null;

@@ -36,6 +36,7 @@ import {
   isStopping,
   leavingBricks,
   primaryMayLead,
+  waitsForOtherDomain,
 } from "./view-roles.ts";
 
 /**
@@ -457,13 +458,14 @@ function isTransferDue(
 ): boolean {
   const { state, input } = planning;
   const staying = desired.members.filter((brick) => !isDraining(state, brick));
-  if (staying.length >= planning.wantedOf(number) || reportOf(input, number, shard).empty)
-    return true;
+  if (staying.length >= planning.wantedOf(number)) return true;
   const returning = desired.candidates.some(
     (brick) =>
       shard.members.includes(brick) || shard.chain.some((view) => view.members.includes(brick)),
   );
   if (returning) return true;
+  if (waitsForOtherDomain(state, shard, desired.members)) return false;
+  if (reportOf(input, number, shard).empty) return true;
   const absent = chainBricks(shard).some((brick) => {
     const record = brickOf(state, brick);
     // The brick is back, and will join as soon as its keepalive arrives.

@@ -7,6 +7,7 @@ import {
 import { leavingForSpace } from "../../brick/cluster/placement/full-bricks.ts";
 import { isOutOfSpace } from "../../brick/cluster/space/brick-space.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import { isIrreplaceable } from "../state/shards/fallbacks.ts";
 import { isDamaged } from "../state/shards/shard-commands.ts";
 
 /** What the cluster state alone says about the roles that bricks may have in a shard's views. */
@@ -19,6 +20,22 @@ export function primaryMayLead(state: ClusterState, shard: ShardRecord): boolean
 /** Whether the shard has as many complete members as wanted, and no candidate catching up. */
 export function isFullyReplicated(shard: ShardRecord, wanted: number): boolean {
   return shard.candidates.length === 0 && shard.members.length >= wanted;
+}
+
+/**
+ * Whether the shard's candidates get no older records, since the shard would then be whole in one
+ * failure domain, and drop its replica in another. Members that drain or are out of space must be
+ * replaced all the same.
+ */
+export function waitsForOtherDomain(
+  state: ClusterState,
+  shard: ShardRecord,
+  members: readonly BrickNumber[],
+): boolean {
+  const mustGo = (brick: BrickNumber) =>
+    isDraining(state, brick) || isOutOfSpace(brickOf(state, brick)!);
+  const earlier = [...shard.chain, shard].flatMap((view) => view.members);
+  return earlier.some((brick) => isIrreplaceable(state, brick)) && !members.some(mustGo);
 }
 
 /** The bricks that are up, but are replaced in their views as if they were down. */

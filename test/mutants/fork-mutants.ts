@@ -3,6 +3,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 const yields = "a fork without a commit yields to the replica that has the lost entries";
 const missedWrite =
   "a machine that has missed a write waits, and status says what it would cost to go on";
+const noTimer = "no timer gives up an absent machine for a second brick of the other one";
 const unanswered = "a write that was never answered stays as it was read, whichever machine has it";
 
 /** Bugs in how replicas agree on one history after flushed writes or whole bricks were lost. */
@@ -109,6 +110,42 @@ export const forkMutants: readonly Mutant[] = [
       text: "view.hasFallenBack ?",
       instead: "false ?",
       scenario: "a snapshot that the returning machine has missed keeps its content",
+    },
+    {
+      name: "fallback: a timed transfer ends it",
+      file: "control/planning/view-planner.ts",
+      text: "if (waitsForOtherDomain(state, shard, desired.members))",
+      instead: "if (false)",
+      scenario: noTimer,
+    },
+    {
+      name: "fallback: a timed rebuild ends it",
+      file: "control/membership/absence.ts",
+      text: "if (isIrreplaceable(state, number))",
+      instead: "if (false)",
+      scenario: noTimer,
+    },
+    {
+      name: "fallback: there is none if a machine's bricks go down one by one",
+      file: "control/state/shards/fallbacks.ts",
+      text: "count === 2 && isShared",
+      instead: "false",
+      scenario: noTimer,
+    },
+    {
+      name: "fallback: what a stand-in has logged is given up",
+      file: "brick/map/replica/fallback.ts",
+      text: "const older = isMerged",
+      instead: "const older = false",
+      scenario:
+        "after a long absence, going on with a loss gives up only what the machine has missed",
+    },
+    {
+      name: "fallback: a shard waits for a brick that was removed",
+      file: "control/planning/view-roles.ts",
+      text: "earlier.some((brick) => isIrreplaceable(state, brick))",
+      instead: "shard.fallback !== undefined",
+      scenario: "the removal of an absent machine's bricks rebuilds them inside the other one",
     },
   ]),
   ...inFile("brick/log/replay.test.ts", [

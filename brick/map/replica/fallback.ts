@@ -95,7 +95,8 @@ export function lostFences(state: ClusterState, { shard, view, metadata, effects
 
 /**
  * Plans to go on with one replica of the fallback's view. It is `current` if it lacks nothing that
- * was committed or answered. An `outdated` one is taken only with `acceptsLoss`.
+ * was committed or answered. An `outdated` one is taken only with `acceptsLoss`, and gets what
+ * the other reports add to it.
  */
 export function planFallback(
   fallback: Fallback,
@@ -121,7 +122,16 @@ export function planFallback(
   }
   const [newest] = complete;
   if (!acceptsLoss || newest === undefined) return null;
+  // Another brick of the machine may have stood in for a while, and logged later writes.
+  const merge = planMerge(
+    [],
+    reports.filter(({ damaged }) => !damaged),
+    true,
+  );
+  const isMerged = merge.ok && complete.some(({ brick }) => brick === merge.plan.leader);
+  const older = isMerged
+    ? ({ plan: merge.plan, fallsBack: "outdated" } as const)
+    : alone(newest, "outdated");
   // A replica with later commits would refuse the new view as a fork.
-  const isAhead = ({ commitOp }: ReplicaReport) => commitOp > newest.lastOp;
-  return reports.some(isAhead) ? null : alone(newest, "outdated");
+  return older && reports.every(({ commitOp }) => commitOp <= older.plan.endOp) ? older : null;
 }

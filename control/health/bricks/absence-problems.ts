@@ -11,6 +11,7 @@ import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { isAwaited } from "../../state/bricks/brick-commands.ts";
 import { failedDiskText } from "../../state/bricks/event-rules-bricks.ts";
 import { bricksText, counted, isAre } from "../../state/counted-text.ts";
+import { isIrreplaceable } from "../../state/shards/fallbacks.ts";
 import { holdsReplica, liveMembers } from "../../state/shards/shard-commands.ts";
 import {
   causesOf,
@@ -37,7 +38,9 @@ const waysToStart = "the machine's service or pod, or `endisk brick --data DIR`"
 export function absenceProblems(facts: HealthInput): Finding[] {
   const bricks = Object.values(facts.state.bricks);
   const down = bricks.filter(({ status }) => status === "down");
-  const groups = [...Map.groupBy(down, reasonOf).values()].flatMap(downTogether);
+  const groups = [...Map.groupBy(down, (it) => reasonOf(facts.state, it)).values()].flatMap(
+    downTogether,
+  );
   return [
     ...groups.map((group) => downProblem(facts, group)),
     ...bricks.flatMap(
@@ -47,11 +50,11 @@ export function absenceProblems(facts: HealthInput): Finding[] {
 }
 
 /** Bricks share a problem only if the same can be said of them. A brick's number shares none. */
-function reasonOf(brick: BrickRecord): string | number {
+function reasonOf(state: ClusterState, brick: BrickRecord): string | number {
   const { number, impairment, hasFailedDisk, rebuildSinceMs, isStopping } = brick;
   const isSick = impairment === "hung" || hasBadLinks(brick);
   if (isSick || hasFailedDisk || rebuildSinceMs !== undefined) return number;
-  return isStopping ? "stopped" : "silent";
+  return `${isStopping ? "stopped" : "silent"} ${isIrreplaceable(state, number)}`;
 }
 
 /** Groups of bricks that went down at about the same time, the newest first. */

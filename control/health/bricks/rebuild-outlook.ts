@@ -2,6 +2,7 @@ import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { rebuildDueMs } from "../../membership/absence.ts";
+import { isIrreplaceable } from "../../state/shards/fallbacks.ts";
 import type { HealthInput } from "../health-input.ts";
 import { copyHindrance, copyProgress } from "../jobs.ts";
 
@@ -12,6 +13,9 @@ export function rebuildOutlook(facts: HealthInput, down: readonly BrickRecord[])
   const dueMs = Math.min(...down.map((brick) => rebuildDueMs(brick, facts)));
   const leftMs = dueMs - facts.state.clusterTimeMs;
   const [stay, their] = down.length === 1 ? ["it stays", "its"] : ["they stay", "their"];
+  if (isIrreplaceable(facts.state, first.number)) {
+    return `however long ${stay} down, ${their} copies of older data are not rebuilt, as no second failure domain runs`;
+  }
   const rebuilt = `${their} copies are rebuilt on other bricks`;
   if (leftMs <= 0) return `${rebuilt} now`;
   const wait = first.isStopping

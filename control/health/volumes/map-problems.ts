@@ -11,6 +11,7 @@ import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { areCopiesMissing } from "../../node/brick-stats.ts";
+import { waitsForOtherDomain } from "../../planning/view-roles.ts";
 import { bricksText, counted, isAre, listText } from "../../state/counted-text.ts";
 import { isShardStranded } from "../../state/shards/loss-commands.ts";
 import {
@@ -125,6 +126,8 @@ function short(facts: HealthInput): Finding[] {
   let doing = "it waits for a brick that can hold another replica";
   if (under > 0)
     doing = `${counted(under, "map shard")} ${isAre(under)} being copied to another brick`;
+  else if (growing.some((shard) => waitsForOtherDomain(state, shard, liveMembers(state, shard))))
+    doing = "another replica records new writes; older map records wait for the missing one";
   else if (growing.length > 0) {
     const when = since > 0 && waitMs > 0 ? `in ${durationText(waitMs)}` : "now";
     doing = `another replica records new writes; older map records are copied to it ${when}, unless the missing one returns`;

@@ -1,11 +1,19 @@
 import {
+  brickOf,
   type ClusterState,
+  isReachable,
   replicasOf,
   type ShardView,
 } from "../../../brick/cluster/cluster-state.ts";
 import { volumesIn } from "../../../brick/cluster/losses.ts";
-import { domainCount } from "../../../brick/cluster/placement/failure-domain.ts";
+import {
+  domainCount,
+  domainsOf,
+  isLasting,
+} from "../../../brick/cluster/placement/failure-domain.ts";
+import { isExpected } from "../../../brick/cluster/placement/placement.ts";
 import type { Fallback } from "../../../brick/cluster/records/fallback.ts";
+import type { BrickNumber } from "../../../brick/sizes.ts";
 import { withoutBackupsOf } from "../backups/backup-snapshots.ts";
 import { kept } from "../tables.ts";
 
@@ -23,8 +31,30 @@ export function nextFallback(
   // A merge may end anywhere.
   if (recovery) return fallback && (fallsBack === "current" ? fallback : outdated(fallback));
   const bricks = members.filter((brick) => !damaged.includes(brick));
-  const isLeft = domainCount(state, replicasOf(next)) === 1 && domainCount(state, bricks) > 1;
+  // A machine's bricks go down one by one. So with two machines, a candidate may be about to follow
+  // the member that it stands in for, and the view after that has no members to fall back to.
+  const { count, isShared } = domainsOf(state);
+  const left = count === 2 && isShared ? next.members : replicasOf(next);
+  const isLeft = domainCount(state, left) === 1 && domainCount(state, bricks) > 1;
   return isLeft ? { view, bricks, sinceMs: state.wallTimeMs } : fallback;
+}
+
+/**
+ * Whether no timer may replace this brick, which is down, because only the bricks of one other
+ * failure domain could. The cluster would then depend on that domain, even once this brick is back.
+ * A domain with a single brick needs no such rule: it cannot take a second replica or copy.
+ */
+export function isIrreplaceable(state: ClusterState, number: BrickNumber): boolean {
+  const brick = brickOf(state, number);
+  if (state.level < 2 || brick?.status !== "down") return false;
+  const { of, isShared } = domainsOf(state);
+  if (!isShared || brick.hasFailedDisk || !isExpected(brick)) return false;
+  const all = Object.values(state.bricks);
+  const running = new Set(
+    all.filter((it) => isLasting(it) && isReachable(it)).map((it) => of(it.number)),
+  );
+  if (running.size > 1 || running.has(of(number))) return false;
+  return all.filter((it) => isExpected(it) && running.has(of(it.number))).length !== 1;
 }
 
 export function outdated({ view, bricks, sinceMs }: Fallback): Fallback {

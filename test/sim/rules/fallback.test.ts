@@ -4,12 +4,14 @@ import { isUpToDate } from "../../../brick/map/replica/look-up.ts";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { isReady } from "../testing/busy-host.ts";
+import { hasTwoCopies } from "../testing/replication.ts";
 import { eventTexts, problemsAt } from "../testing/status.ts";
 
 /** Two machines and a witness: one machine goes on alone, and then only the other one runs. */
 
 const witness = 3;
 const pauseMsMax = 15_000;
+const remove = "POST /v1/bricks/{number}/remove";
 
 async function start(): Promise<SimCluster> {
   const cluster = await SimCluster.start({ bricks: 2, gcEveryMs: 2000 });
@@ -164,7 +166,6 @@ test("a machine that has missed a write waits, and status says what it would cos
   const [problem] = await problemsAt(cluster, 1);
   assert.match(problem!.advice, /brick 1 has missed writes.*brick remove 2 --lost --accept-loss/);
 
-  const remove = "POST /v1/bricks/{number}/remove";
   const refusal = await cluster.refusal(remove, { number: 2, lost: true });
   assert.match(refusal, /what was written to disk0, copy since.*--accept-loss$/);
   await cluster.api(remove, { number: 2, lost: true, acceptLoss: true });
@@ -173,4 +174,79 @@ test("a machine that has missed a write waits, and status says what it would cos
   await before.scatter({ through: 1, retry: true }, 8);
   await copy.verify({ through: 1, retry: true });
   assert.match(eventTexts(cluster, "shards_recovered").join(), /without the writes/);
+});
+
+// Each machine has two bricks, so the one that goes on could hold all replicas and copies.
+
+const timing = { transferAfterMs: 3000, silentAfterMs: 5000, permanentAfterMs: 7000 };
+const machineA = [1, 2];
+const machineB = [3, 4];
+
+async function startWithPairs(): Promise<SimCluster> {
+  const cluster = await SimCluster.start({ machines: [..."aabbc"], bricks: 4, timing });
+  const number = await cluster.join({ witness: true });
+  await cluster.until(() => cluster.state.bricks[number]!.voter);
+  await cluster.disk.scatter({}, 16);
+  await cluster.run(3000);
+  await cluster.settled();
+  return cluster;
+}
+
+/** Its bricks go down one by one, the one with replicas first, and all waits run out. */
+async function loseMachineA(cluster: SimCluster, between = async () => {}): Promise<void> {
+  const { members } = cluster.shard(cluster.state.volumes[volumeName]!.shards[0]);
+  const holder = machineA.find((brick) => members.includes(brick))!;
+  await cluster.takeDown(holder);
+  await cluster.run(300);
+  await between();
+  await cluster.takeDown(3 - holder);
+  await cluster.run(timing.permanentAfterMs + 3000);
+}
+
+async function switchMachines(cluster: SimCluster, from: readonly number[], to: readonly number[]) {
+  cluster.crash(...from);
+  await cluster.boot(...to);
+  await cluster.until(() => from.every((brick) => cluster.isDown(brick)));
+}
+
+test("no timer gives up an absent machine for a second brick of the other one", async () => {
+  const cluster = await startWithPairs();
+  await loseMachineA(cluster);
+  await cluster.disk.verify({ through: 3, retry: true });
+  const problems = await problemsAt(cluster, 3);
+  await switchMachines(cluster, machineB, machineA);
+  await cluster.disk.verify({ through: 1, retry: true });
+  assert.equal(cluster.copiedBytes, 0);
+  assert.match(problems[0]!.doing, /copies of older data are not rebuilt/);
+  assert.doesNotMatch(JSON.stringify(problems), /(is|are) (being )?copied/);
+  await cluster.bringBack(...machineB);
+  assert.ok(cluster.state.shards.every(({ fallback }) => fallback === undefined));
+});
+
+test("after a long absence, going on with a loss gives up only what the machine has missed", async () => {
+  const cluster = await startWithPairs();
+  let before = cluster.disk;
+  await loseMachineA(cluster, async () => {
+    // The machine's second brick stands in for the first, and logs this.
+    await cluster.disk.writeText(3, 1, "kept");
+    await cluster.run(100);
+    before = cluster.disk.expectIn(volumeName);
+  });
+  await cluster.disk.writeText(3, 1, "lost");
+  await switchMachines(cluster, machineB, machineA);
+  assert.equal(await cluster.answerTo(cluster.disk.askRead(1, 1), 5000), null);
+  for (const number of machineB)
+    await cluster.api(remove, { number, lost: true, acceptLoss: true });
+  await before.verify({ through: 1, retry: true });
+});
+
+test("the removal of an absent machine's bricks rebuilds them inside the other one", async () => {
+  const cluster = await startWithPairs();
+  await loseMachineA(cluster);
+  for (const number of machineA) {
+    await cluster.poll(async () => (await cluster.ask(remove, { number, lost: true })).ok);
+  }
+  await cluster.poll(() => hasTwoCopies(cluster));
+  await cluster.until(() => cluster.state.shards.every(({ members }) => members.length === 2));
+  await cluster.disk.verify({ through: 3 });
 });
