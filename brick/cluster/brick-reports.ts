@@ -86,6 +86,8 @@ export interface BrickCondition {
   readonly isStopping?: true;
   /** The brick has stopped itself for an error of its disk. */
   readonly hasFailedDisk?: true;
+  /** The brick has stopped itself, because the path of its folder no longer led to its disk. */
+  readonly isUnmounted?: true;
   /** The cluster time at which its rebuild began. Absent once the brick is back. */
   readonly rebuildSinceMs?: number;
   readonly impairment?: Impairment;

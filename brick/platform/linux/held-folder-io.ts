@@ -22,6 +22,9 @@ export interface HeldFolder {
  */
 const descriptors = new Map<string, number>();
 
+/** A bare mount point lacks the folder, or belongs to root and cannot be searched. */
+const goneCodes = ["ENOENT", "EACCES"];
+
 /** Throws the errors of node:fs. */
 export function holdFolder(given: string): HeldFolder {
   const folder = resolve(given);
@@ -34,7 +37,7 @@ export function holdFolder(given: string): HeldFolder {
     requireInPlace: async () => {
       const found = await call<fs.BigIntStats | undefined>((done) =>
         fs.stat(folder, { bigint: true }, (error, stats) =>
-          done(error?.code === "ENOENT" ? null : error, stats),
+          done(goneCodes.includes(error?.code ?? "") ? null : error, stats),
         ),
       );
       if (found !== undefined && idOf(found) === id) return;

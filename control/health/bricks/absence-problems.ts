@@ -51,9 +51,9 @@ export function absenceProblems(facts: HealthInput): Finding[] {
 
 /** Bricks share a problem only if the same can be said of them. A brick's number shares none. */
 function reasonOf(state: ClusterState, brick: BrickRecord): string | number {
-  const { number, impairment, hasFailedDisk, rebuildSinceMs, isStopping } = brick;
+  const { number, impairment, hasFailedDisk, isUnmounted, rebuildSinceMs, isStopping } = brick;
   const isSick = impairment === "hung" || hasBadLinks(brick);
-  if (isSick || hasFailedDisk || rebuildSinceMs !== undefined) return number;
+  if (isSick || hasFailedDisk || isUnmounted || rebuildSinceMs !== undefined) return number;
   return `${isStopping ? "stopped" : "silent"} ${isIrreplaceable(state, number)}`;
 }
 
@@ -80,7 +80,8 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
   const named = bricksText(numbers);
   const starved = down.filter(({ health }) => health.isStarved).map(({ number }) => number);
   const check = first.hasFailedDisk ? "check `dmesg`, and if the disk works, " : "";
-  const start = `${check}start ${them} again, by ${waysToStart}`;
+  const mount = first.isUnmounted ? "mount its disk, or put its folder back, and " : "";
+  const start = `${check}${mount}start ${them} again, by ${waysToStart}`;
   const revive =
     starved.length === 0 || isPlanned
       ? start
@@ -93,7 +94,7 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
   return {
     code: "brick_down",
     subject: named,
-    what: first.hasFailedDisk ? failedDiskText(first) : absent,
+    what: first.hasFailedDisk || first.isUnmounted ? failedDiskText(first) : absent,
     sinceMs: wallOf(facts, sinceMs),
     doing: [...serviceTexts(state, numbers), waits].join("; "),
     advice: `${revive}${hindrance ? `, or ${hindrance.advice}` : ""}; ${giveUpText(facts, numbers)}`,

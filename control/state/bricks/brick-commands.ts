@@ -244,7 +244,7 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
   const restarted = boot !== brick.boot;
   const { rolledBackBoot, machine, deviceClass } = command;
   const { deviceClass: _class, isStopping: _stopping, impairment: _impairment, ...rest } = brick;
-  const { hasFailedDisk: _failure, ...kept } = withoutRebuild(rest);
+  const { hasFailedDisk: _failure, isUnmounted: _unmounted, ...kept } = withoutRebuild(rest);
   const others = Object.values(state.bricks).filter((other) => other !== brick);
   const isRolledBack = rolledBackBoot !== undefined && rolledBackBoot !== brick.rolledBack?.boot;
   const announced: BrickRecord = {

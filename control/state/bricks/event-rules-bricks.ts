@@ -169,6 +169,7 @@ function presenceEvents(old: BrickRecord, brick: BrickRecord, after: ClusterStat
 function wentDown(brick: BrickRecord): EventDraft {
   const { number, isStopping, impairment } = brick;
   if (isStopping) return onBrick(number, "brick_down", `brick ${number} was stopped`);
+  if (brick.isUnmounted) return onBrick(number, "brick_down", failedDiskText(brick), "warning");
   const silence = hasBadLinks(brick)
     ? "its network loses packets"
     : "it does not respond, and its lease has expired";
@@ -176,8 +177,9 @@ function wentDown(brick: BrickRecord): EventDraft {
   return onBrick(number, "brick_down", `brick ${number} is down: ${why}`, "warning");
 }
 
-export function failedDiskText({ number }: BrickRecord): string {
-  return `brick ${number} has stopped, because its disk has failed`;
+export function failedDiskText({ number, isUnmounted }: BrickRecord): string {
+  const cause = isUnmounted ? "was unmounted" : "has failed";
+  return `brick ${number} has stopped, because its disk ${cause}`;
 }
 
 export function sickDiskText({ number, impairment }: BrickRecord): string {

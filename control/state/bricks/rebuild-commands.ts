@@ -1,3 +1,4 @@
+import { z } from "zod";
 import { brickOf, type ClusterState, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { brickNumber, type CommandIn, counter, plainCommand } from "../command-row.ts";
@@ -14,7 +15,11 @@ export const rebuildCommands = {
   /** Begins to replace the copies and map replicas of a brick that is down. */
   beginRebuild: plainCommand(beginRebuild, { number: brickNumber }),
   /** Records that the brick's process with this boot number has stopped for a disk error. */
-  noteDiskFailure: plainCommand(noteDiskFailure, { number: brickNumber, boot: counter }),
+  noteDiskFailure: plainCommand(noteDiskFailure, {
+    number: brickNumber,
+    boot: counter,
+    isUnmounted: z.literal(true).optional(),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof rebuildCommands, Type>;
 
@@ -32,12 +37,13 @@ function beginRebuild(state: ClusterState, { number }: CommandOf<"beginRebuild">
 }
 
 function noteDiskFailure(state: ClusterState, command: CommandOf<"noteDiskFailure">): Applied {
-  const { number, boot } = command;
+  const { number, boot, isUnmounted } = command;
   const brick = brickOf(state, number);
   if (brick === undefined) return unknownBrick(state, "note the disk failure of", number);
   if (boot !== brick.boot) return otherBoot(state, brick, boot);
-  if (brick.hasFailedDisk) {
+  if (brick.hasFailedDisk || brick.isUnmounted) {
     return refuse(state, "no_change", `the disk failure of brick ${number} is known already`);
   }
-  return done(withBrick(state, { ...brick, hasFailedDisk: true }));
+  const cause = isUnmounted ? { isUnmounted } : ({ hasFailedDisk: true } as const);
+  return done(withBrick(state, { ...brick, ...cause }));
 }

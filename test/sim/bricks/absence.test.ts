@@ -55,6 +55,24 @@ test("a brick that stops for another error than that of a dead disk counts as si
   assert.equal(cluster.copiedBytes, 0);
 });
 
+for (const role of ["leader", "follower"]) {
+  test(`status names the unmounted disk of a ${role}, and its rebuild waits`, async () => {
+    const cluster = await startWithData({ bricks: 3 });
+    const brick = role === "leader" ? cluster.raftLeader : cluster.otherThan(cluster.raftLeader);
+    await failWrites(cluster, brick, "ESTALE");
+    await cluster.run(3000);
+    const { what, doing, advice } = await downProblem(cluster);
+    assert.equal(what, `brick ${brick} has stopped, because its disk was unmounted`);
+    assert.match(doing, /END waits 30 min/);
+    assert.match(advice, /^mount its disk/);
+    assert.match(eventTexts(cluster, "brick_down").join(), /its disk was unmounted/);
+    assert.equal(cluster.copiedBytes, 0);
+    await cluster.bringBack(brick);
+    await cluster.takeDown(brick);
+    assert.equal((await downProblem(cluster)).what, `brick ${brick} is down`);
+  });
+}
+
 test("a silent brick is rebuilt sooner than a stopped one, and keeps a vote that is needed", async () => {
   const cluster = await startWithData({ bricks: 3, timing });
   await cluster.stop(3);
