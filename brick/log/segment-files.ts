@@ -106,7 +106,7 @@ export class SegmentFiles {
     await this.#disk.rename(segmentPath(segment, !hasSlots), segmentPath(segment, hasSlots));
     if (hasSlots) this.#withSlots.add(segment);
     else this.#withSlots.delete(segment);
-    await this.#disk.syncFolder(logFolder);
+    await this.syncFolder(logFolder);
     this.endWriting(segment);
     for (const uncached of [false, true]) {
       const open = this.#open.get(handleOf(segment, uncached));
@@ -137,8 +137,13 @@ export class SegmentFiles {
       if (open !== undefined) this.#close(open);
     }
     await this.change(segment, (file) => file.sync(), { create: true });
-    await this.#disk.syncFolder(logFolder);
+    await this.syncFolder(logFolder);
     return true;
+  }
+
+  /** Waits for space, since a caller that gave up would later take the names for durable. */
+  syncFolder(folder: string): Promise<void> {
+    return this.withSpace(() => this.#disk.syncFolder(folder));
   }
 
   /** Null if the file is gone. A handle that is open already would also reach a deleted file. */

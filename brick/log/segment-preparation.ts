@@ -380,8 +380,8 @@ export class SegmentPreparation {
     };
     const madeBytes = await this.#files.with(segment.number, make, { create: true });
     if (from === 0) {
-      await disk.syncFolder(logFolder);
-      if (segment.number === 1) await disk.syncFolder("");
+      await this.#files.syncFolder(logFolder);
+      if (segment.number === 1) await this.#files.syncFolder("");
     }
     this.#checkedBytes -= madeBytes;
     if (this.#canReserve && !disk.reservesNothing) this.#zeroFill.noteReserved(segment);

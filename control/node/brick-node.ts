@@ -13,7 +13,7 @@ import { MapService } from "../../brick/map/map-service.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../brick/memory/memory-budget.ts";
 import { DiskProbe } from "../../brick/metrics/disk-probe.ts";
 import { LoopDelay } from "../../brick/metrics/loop-delay.ts";
-import type { Inquiries, Platform } from "../../brick/platform/platform.ts";
+import { type Inquiries, isNoSpace, type Platform } from "../../brick/platform/platform.ts";
 import type { SiteNetwork } from "../../brick/platform/site-network.ts";
 import { StoppableClock } from "../../brick/platform/stoppable-clock.ts";
 import { TimeShare } from "../../brick/platform/time-share.ts";
@@ -137,7 +137,7 @@ export interface NodeOptions {
   readonly keys: KeyOptions;
   readonly inquiries: Inquiries & Paths;
   readonly siteNetwork: SiteNetwork;
-  /** Restarts the process at once. Called when its data turns out to be an older disk copy. */
+  /** Restarts the process at once. Called for an older disk copy, or an index that is closed. */
   restart(): void;
   /** Exits without a restart. Called when the brick runs elsewhere too, or its build is too old. */
   refuse(why: string): void;
@@ -310,6 +310,11 @@ async function openStorage(machine: Platform, options: NodeOptions, control: () 
     const state = control()?.state();
     const { network } = machine;
     if (state) reportDiskFailure(reason, { calls, network, state, boot: store.superblock.boot });
+    // An index that found no space to reopen stays closed. A start has space reserved for it.
+    if (state && isNoSpace(reason)) {
+      machine.log(`the brick starts anew, to use its startup reserve: ${reason.message}`, "error");
+      options.restart();
+    }
     return machine.crash(reason);
   };
   const platform: Platform = { ...machine, clock, network: relay, trace, crash };

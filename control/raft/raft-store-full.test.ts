@@ -65,6 +65,25 @@ test("a full disk delays writes until there is space, and loses none", async (co
   assert.ok(waited > 20 && skipped > 1, `${waited} waited, ${skipped} snapshots were left out`);
 });
 
+test("a flush of the folder that finds no space is repeated", async () => {
+  const disk = new FakeDisk();
+  const prng = new Prng(1);
+  const script = new Script(prng);
+  const opened = await openStore(disk);
+  let flushCount = 0;
+  disk.refusesFolderFlush = () => ++flushCount % 2 === 1;
+  for (let at = 0; at < 200; at += 1) {
+    const work = script.next();
+    opened.store.persist(work);
+    await settle(opened, work.ticket);
+  }
+  await opened.store.close();
+  assert.ok(flushCount > 10);
+  disk.refusesFolderFlush = () => false;
+  disk.powerCut(prng);
+  checkKept((await openStore(disk)).loaded, script.model.load(), "after a power cut");
+});
+
 async function reopened(opened: Opened, disk: FakeDisk): Promise<Opened> {
   await opened.store.close();
   return openStore(disk);

@@ -82,7 +82,7 @@ const groupBytesMax = raftLimits.logFileBytesMax;
  * The current log file is preallocated with zeros, and the state files never grow, so a server
  * keeps running for a while on a full file system. When the preallocation is used up it waits for
  * space, like a server with a slow disk. If a write or its flush finds no space, both are repeated
- * at the same offset. A flush alone is never repeated: it could succeed without the data.
+ * at the same offset. A file's flush alone is never repeated: it could succeed without the data.
  */
 export class RaftStore {
   readonly #options: StoreOptions;
@@ -334,11 +334,11 @@ export class RaftStore {
   }
 
   async #openLogFile(): Promise<void> {
-    const { disk, folder } = this.#options;
+    const { disk } = this.#options;
     const before = this.#current;
     const number = (this.#files.at(-1)?.number ?? 0) + 1;
     const file = await disk.open(this.#path(logName(number)), { create: true });
-    await disk.syncFolder(folder);
+    await this.#syncFolder();
     this.#current = { file, number, sizeBytes: 0, preparedBytes: 0 };
     this.#files.push({ number, highestIndex: 0 });
     // The zeros may stay, as they do after a crash.
@@ -379,20 +379,25 @@ export class RaftStore {
 
   /** Keeps the last two snapshots, and removes older ones and the log files that both cover. */
   async #compact(throughIndex: number): Promise<void> {
-    const { disk, folder } = this.#options;
+    const { disk } = this.#options;
     const kept = this.#snapshots.slice(-2);
     const through = Math.min(throughIndex, kept.length < 2 ? 0 : kept[0]!);
     const dropped = this.#snapshots.slice(0, -2);
     this.#snapshots = kept;
     const remove = (name: string) => this.#withSpace(() => disk.remove(this.#path(name)));
     for (const index of dropped) await remove(snapshotName(index));
-    if (dropped.length > 0) await disk.syncFolder(folder);
+    if (dropped.length > 0) await this.#syncFolder();
     while (this.#files.length > 1 && this.#files[0]!.highestIndex <= through) {
       await remove(logName(this.#files.shift()!.number));
       // Flush after each removal: if a power cut brought back an older file but not the next one,
       // the log would appear to have a gap.
-      await disk.syncFolder(folder);
+      await this.#syncFolder();
     }
+  }
+
+  #syncFolder(): Promise<void> {
+    const { disk, folder } = this.#options;
+    return this.#withSpace(() => disk.syncFolder(folder));
   }
 }
 

@@ -83,7 +83,7 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: a file's new name is not made durable",
       file: "brick/log/segment-files.ts",
-      text: "await this.#disk.syncFolder(logFolder); this.endWriting(segment);",
+      text: "await this.syncFolder(logFolder); this.endWriting(segment);",
       instead: "this.endWriting(segment);",
       scenario: "no power cut in the life of slots loses a chunk or a slot",
     },

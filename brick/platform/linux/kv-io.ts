@@ -10,7 +10,7 @@ import { BlockingPace } from "./blocking-pace.ts";
 import { threadSleepCount } from "./c-library-io.ts";
 import { withoutHeldFolder } from "./disk-call.ts";
 import { type KvBackground, KvOnMainThread, KvThread } from "./kv-background-io.ts";
-import { type KvReopening, reopenFailed, reopenWaits } from "./kv-reopening.ts";
+import { type KvReopening, reopenFailed, reopenFoundNoSpace, reopenWaits } from "./kv-reopening.ts";
 import {
   eachInRange,
   getMany,
@@ -246,6 +246,8 @@ function reopen(store: RocksStore, options: Record<string, unknown>): void {
   const reached = Atomics.load(state, 0);
   if (reached === reopenWaits)
     throw new DiskError("EIO", "key-value store: opening takes too long");
+  if (reached === reopenFoundNoSpace)
+    throw new DiskError("ENOSPC", "key-value store: there is no space to reopen it");
   if (reached === reopenFailed)
     throw new DiskError("EIO", "key-value store: it cannot be reopened");
 }

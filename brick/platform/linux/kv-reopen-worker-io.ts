@@ -1,6 +1,7 @@
 import { createRequire } from "node:module";
 import { workerData } from "node:worker_threads";
-import { type KvReopening, reopenDone, reopenFailed } from "./kv-reopening.ts";
+import { shortageInText } from "../shortages.ts";
+import { type KvReopening, reopenDone, reopenFailed, reopenFoundNoSpace } from "./kv-reopening.ts";
 
 /** The thread that closes and reopens the key-value store while the main thread waits. */
 
@@ -18,7 +19,8 @@ const store = rocks.db_init(handle);
 // An error on closing only repeats the earlier write failure, so it is ignored.
 rocks.db_close(store, () => {
   rocks.db_open(store, options, (error) => {
-    Atomics.store(state, 0, error === null ? reopenDone : reopenFailed);
+    const failure = shortageInText(error?.message ?? "") ? reopenFoundNoSpace : reopenFailed;
+    Atomics.store(state, 0, error === null ? reopenDone : failure);
     Atomics.notify(state, 0);
   });
 });

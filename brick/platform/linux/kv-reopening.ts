@@ -10,3 +10,4 @@ export interface KvReopening {
 export const reopenWaits = 0;
 export const reopenDone = 1;
 export const reopenFailed = 2;
+export const reopenFoundNoSpace = 3;

@@ -10,7 +10,6 @@ import {
   type Disk,
   DiskError,
   type DiskFile,
-  isNoSpace,
   type Network,
   type Platform,
 } from "../platform.ts";
@@ -307,6 +306,9 @@ function without(buffers: readonly Buffer[], count: number): readonly Buffer[] {
   return [];
 }
 
+/** New folders whose names are not durable yet, at most all of a brick's few. */
+const unflushedFolders = new Set<string>();
+
 /**
  * Makes the folder and its parents durably: a lost folder loses every file in it. The recursive
  * mkdir of Node.js would report a full quota as ENOENT.
@@ -320,20 +322,18 @@ async function makeFolder(folder: string): Promise<void> {
       await make();
     });
   } catch (error) {
-    if ((error as DiskError).code === "EEXIST") return;
-    throw error;
+    if ((error as DiskError).code !== "EEXIST") throw error;
+    if (!unflushedFolders.has(folder)) return;
   }
+  unflushedFolders.add(folder);
   await syncFolder(path.dirname(folder));
+  unflushedFolders.delete(folder);
 }
 
 async function syncFolder(folder: string): Promise<void> {
   const fd = await call<number>((done) => fs.open(folder, "r", done));
   try {
     await call((done) => fs.fsync(fd, done));
-  } catch (error) {
-    // Callers retry what found no space. They cannot write a folder anew, only flush it again.
-    if (!isNoSpace(error)) throw error;
-    throw new DiskError("ENOTRECOVERABLE", `a flush failed: ${(error as Error).message}`);
   } finally {
     await call((done) => fs.close(fd, done));
   }

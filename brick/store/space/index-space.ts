@@ -140,7 +140,7 @@ export class IndexSpace {
       return;
     }
     if (failed) {
-      // A failed reopen would stop the brick, and free space does not show a quota: test first.
+      // A failed reopen would restart the brick, and free space does not show a quota: test first.
       if (!(await this.#canWriteProbe())) {
         this.#retryLater();
         return;

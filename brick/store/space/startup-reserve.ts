@@ -150,8 +150,8 @@ export class StartupReserve {
         slices += 1;
       } while (slices < pieceSlicesMax && mayGoOn());
       this.#hasMoreToRefill = mayGoOn();
+      if (this.#sizeBytes <= zeroBlockBytes) await this.#platform.disk.syncFolder("");
     });
-    if (this.#sizeBytes <= zeroBlockBytes) await this.#platform.disk.syncFolder("");
     return this.#hasMoreToRefill;
   }
 

@@ -23,6 +23,7 @@ export class FakeDisk {
   operationCount = 0;
   /** While true, creating or growing a file fails with ENOSPC. */
   isFull = false;
+  refusesFolderFlush = () => false;
   #mounts = 0;
 
   /** Randomly keeps or drops unflushed writes and directory changes. */
@@ -85,6 +86,7 @@ export class FakeDisk {
         }),
       syncFolder: () =>
         operation(() => {
+          if (this.refusesFolderFlush()) throw new DiskError("ENOSPC", "no space for the flush");
           this.#durableNames = new Map(this.names);
         }),
       freeBytes: () => operation(() => 2 ** 40),

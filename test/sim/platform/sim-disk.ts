@@ -45,6 +45,8 @@ export interface DiskDials {
   filesMax: number;
   /** See `Disk.reservesNothing`. Only the flush may then tell that a write has found no space. */
   reservesNothing: boolean;
+  /** The chance that the flush of a folder finds no space, and makes nothing durable. */
+  folderRefusalChance: number;
   readErrorChance: number;
   writeErrorChance: number;
   syncErrorChance: number;
@@ -69,6 +71,7 @@ function healthyDisk(): DiskDials {
     quotaBytes: Number.POSITIVE_INFINITY,
     filesMax: Number.POSITIVE_INFINITY,
     reservesNothing: false,
+    folderRefusalChance: 0,
     readErrorChance: 0,
     writeErrorChance: 0,
     syncErrorChance: 0,
@@ -117,7 +120,7 @@ export class SimDiskStore {
   /** Flushes that have failed so far. */
   syncFailures = 0;
   /** Overwrites and flushes that have found no space so far. */
-  readonly refusals = { writes: 0, flushes: 0 };
+  readonly refusals = { writes: 0, flushes: 0, folders: 0 };
   /** Files whose next flush fails for lack of space. */
   readonly #overdrawn = new Map<SimFile, DiskError>();
   readonly #prng: Prng;
@@ -536,6 +539,11 @@ export class SimDiskStore {
   #syncFolder(folder: string): void {
     if (this.#prng.chance(this.dials.syncErrorChance)) {
       throw new DiskError("EIO", `simulated failure to sync the folder ${folder}`);
+    }
+    const { folderRefusalChance } = this.dials;
+    if (folderRefusalChance > 0 && this.#prng.chance(folderRefusalChance)) {
+      this.refusals.folders += 1;
+      throw new DiskError("ENOSPC", `no space to sync the folder ${folder}`);
     }
     const synced = folder === "." ? "" : folder;
     this.#nameChanges = this.#nameChanges.filter((change) => {
