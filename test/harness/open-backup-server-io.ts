@@ -9,8 +9,9 @@ import { freePort } from "./free-port-io.ts";
 export async function openBackupServerProcess(
   name: string,
   folder: string,
+  port?: number,
 ): Promise<{ process: ChildProcess; accessToken: string }> {
-  const listen = `127.0.0.1:${await freePort()}`;
+  const listen = `127.0.0.1:${port ?? (await freePort())}`;
   const args = [
     "backup-server",
     "open",

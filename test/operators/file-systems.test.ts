@@ -1,17 +1,24 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import fs from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { StoreError } from "../../brick/backup/store/backup-store.ts";
 import { FolderStore } from "../../brick/backup/store/folder-store-io.ts";
+import { openStore } from "../../brick/backup/store/open-store-io.ts";
 import { errorCodeOf } from "../../brick/platform/linux/error-code-io.ts";
+import { openRealKv } from "../../brick/platform/linux/kv-io.ts";
 import { Prng } from "../../brick/platform/prng.ts";
 import { isShortage } from "../../brick/platform/shortages.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
 import { startupReservePath } from "../../brick/store/space/startup-reserve.ts";
 import { exitCode } from "../../tools/exit-codes.ts";
 import { ext4, LoopDisk } from "../failures/loop-disk-io.ts";
+import { freePort } from "../harness/free-port-io.ts";
+import { openBackupServerProcess } from "../harness/open-backup-server-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { qemuIo, run, runTool } from "../harness/run-tool-io.ts";
 
@@ -74,6 +81,25 @@ async function clusterOn(t: TestContext, mkfs: Mkfs, bytes: number, options = {}
   return { cluster, disk, folder };
 }
 
+async function setQuota(folder: string, size: string): Promise<void> {
+  await run("btrfs", "quota", "enable", folder);
+  await run("btrfs", "quota", "rescan", "--wait", folder);
+  await run("btrfs", "qgroup", "limit", size, folder);
+}
+
+/** A file system without a brick. `release` ends whatever uses it. */
+async function mounted(t: TestContext, mkfs: Mkfs, release: () => unknown): Promise<string> {
+  const parent = fs.mkdtempSync(join(tmpdir(), "endisk-disk-"));
+  const folder = join(parent, "disk");
+  const disk = await LoopDisk.make(`${folder}.img`, folder, 320 * MiB, mkfs);
+  t.after(async () => {
+    await release();
+    await disk.dispose();
+    fs.rmSync(parent, { recursive: true });
+  });
+  return folder;
+}
+
 /** Writes random data to these ranges, each an offset and a length. */
 async function writeNew(cluster: RealCluster, ...ranges: readonly (readonly [number, number])[]) {
   const commands = ranges.flatMap(([offsetBytes, lengthBytes], at) => {
@@ -92,11 +118,7 @@ async function fullText(cluster: RealCluster): Promise<string | undefined> {
 for (const [name, way] of Object.entries(ways)) {
   test(`${name}: all call it full, and the brick still starts, reads and trims`, async (t) => {
     const { cluster, folder } = await clusterOn(t, way.mkfs, (way.quota ? 1024 : 400) * MiB);
-    if (way.quota) {
-      await run("btrfs", "quota", "enable", folder);
-      await run("btrfs", "quota", "rescan", "--wait", folder);
-      await run("btrfs", "qgroup", "limit", way.quota, folder);
-    }
+    if (way.quota) await setQuota(folder, way.quota);
     await cluster.startSeparately();
     await qemuIo(cluster.url(1), "write -P 7 0 1M");
     const reserve = join(folder, "store", startupReservePath);
@@ -104,7 +126,8 @@ for (const [name, way] of Object.entries(ways)) {
     await cluster.waitFor("the startup reserve", () => reservedBytes() >= 8 * MiB);
     const others = join(folder, "others");
     fs.mkdirSync(others);
-    const pid = cluster.pid(1);
+    const boot = async () => (await cluster.status()).bricks[0]!.boot;
+    const firstBoot = await boot();
     way.useUp?.(others);
     for (let at = 1; (await fullText(cluster)) === undefined; at += 2)
       await writeNew(cluster, [at * MiB, 2 * MiB]);
@@ -115,7 +138,7 @@ for (const [name, way] of Object.entries(ways)) {
       await sleep(500);
     }
     await qemuIo(cluster.url(1), "discard 0 64k", "read -P 7 64k 960k");
-    assert.ok(cluster.isRunning(1) && cluster.pid(1) === pid);
+    assert.equal(await boot(), firstBoot);
 
     cluster.kill(1);
     await cluster.waitGone(1);
@@ -136,6 +159,54 @@ for (const [name, way] of Object.entries(ways)) {
   });
 }
 
+function serverStore(secretAccessKey: string) {
+  const unused = { endpoint: "", region: "", accessKeyId: "", ca: "", identity: "any text" };
+  return openStore({ ...unused, address: "servers:offsite", secretAccessKey, isEncrypted: true });
+}
+
+for (const name of ["ext4 has no bytes", "ext4 has no inodes", "others use up a quota of btrfs"]) {
+  test(`${name}: a backup server says so, and still starts, reads and deletes`, async (t) => {
+    const way = ways[name]!;
+    let server: Awaited<ReturnType<typeof openBackupServerProcess>> | undefined;
+    const stop = async () => {
+      const running = server?.process;
+      server = undefined;
+      if (running?.kill()) await once(running, "exit");
+    };
+    const folder = await mounted(t, way.mkfs, stop);
+    if (way.quota) await setQuota(folder, "16M");
+    const [data, others] = [join(folder, "server"), join(folder, "others")];
+    fs.mkdirSync(others);
+    const port = await freePort();
+    server = await openBackupServerProcess("lab", data, port);
+    const store = serverStore(server.accessToken);
+    const object = randomBytes(MiB);
+    await store.put("blocks/1", [object]);
+    way.useUp!(others);
+    await assert.rejects(store.put("blocks/2", [object, object, object, object]), (error) => {
+      const { fault, message } = error as StoreError;
+      assert.equal(fault, "full", message);
+      assert.ok(message.includes(`the file system of lab is full${way.cause}: `), message);
+      return true;
+    });
+    await stop();
+    way.useUp!(others);
+    server = await openBackupServerProcess("lab", data, port);
+    const again = serverStore(server.accessToken);
+    assert.ok((await again.get("blocks/1"))?.bytes.equals(object));
+    await again.remove(["blocks/1"]);
+    assert.equal(await again.get("blocks/1"), null);
+  });
+}
+
+test("an index that finds no space to reopen does not report a failed disk", async (t) => {
+  const folder = await mounted(t, ways["ext4 has no inodes"]!.mkfs, () => {});
+  const kv = await openRealKv(join(folder, "index"));
+  kv.write([{ key: Buffer.from("key"), value: randomBytes(MiB) }], { sync: true });
+  useUpInodes(folder);
+  await assert.rejects(kv.reopen(), { code: "ENOSPC" });
+});
+
 test("an export says what its file system lacks", async (t) => {
   const cluster = new RealCluster({ bricks: 1, capacity: "256MiB", volumes: ["disk0:64MiB"] });
   t.after(() => cluster.dispose());
@@ -145,11 +216,8 @@ test("an export says what its file system lacks", async (t) => {
   for (const way of [ways["ext4 has no inodes"]!, ways["others use up a quota of btrfs"]!]) {
     const disk = await LoopDisk.make(`${folder}.img`, folder, 400 * MiB, way.mkfs);
     try {
-      if (way.quota) {
-        await run("btrfs", "quota", "enable", folder);
-        await run("btrfs", "quota", "rescan", "--wait", folder);
-        await run("btrfs", "qgroup", "limit", "4M", folder);
-      } else useUpInodes(folder);
+      if (way.quota) await setQuota(folder, "4M");
+      else useUpInodes(folder);
       const { code, output } = await cluster.tryEndisk(
         "volume",
         "export",
@@ -184,6 +252,10 @@ test("a brick whose disk is unmounted stops, and leaves the mount point empty", 
   assert.equal((await writeNew(cluster, [2 * MiB, 24 * MiB])).code, 0);
   const hasStopped = () => cluster.lines.some((line) => /stops: its disk was unmounted/.test(line));
   await cluster.waitFor("its stop", hasStopped);
+  await cluster.waitFor("the cause", async () => {
+    const { problems } = (await cluster.status()).health;
+    return problems.some(({ what }) => /^brick 3 .* its disk was unmounted$/.test(what));
+  });
   const { code, output } = await cluster.startRefusedBrick(3);
   assert.equal(code, exitCode.usage, output);
   assert.match(output, /had brick 3 of cluster \w+, and now has none: mount its disk/);
@@ -192,4 +264,21 @@ test("a brick whose disk is unmounted stops, and leaves the mount point empty", 
   cluster.restartBrick(3);
   await cluster.waitHealthy(3);
   await qemuIo(cluster.url(3), "read -P 1 0 2M");
+});
+
+test("`endisk up` makes nothing on a bare mount point, wherever its records are", async (t) => {
+  const cluster = new RealCluster({ bricks: 1, capacity: "256MiB", volumes: ["disk0:64MiB"] });
+  const make = (folder: string) => LoopDisk.make(`${folder}.img`, folder, 400 * MiB);
+  // As with a separate /home, the records are not on the file system of the mount point.
+  const disks = [await make(cluster.data), await make(join(cluster.folder, "state"))];
+  t.after(async () => {
+    await cluster.stop();
+    for (const disk of disks) await disk.dispose();
+    await cluster.dispose();
+  });
+  await cluster.start();
+  await cluster.stop();
+  await disks[0]!.detach();
+  await assert.rejects(cluster.start(), /exit code 2;.*had brick 1 of .* mount its disk/s);
+  assert.deepEqual(fs.readdirSync(cluster.data), []);
 });

@@ -1,3 +1,4 @@
+import { shortages } from "../../platform/shortages.ts";
 import { excerptOf, reasonOf } from "../../printable.ts";
 import { StoreError, type StoreFault } from "./backup-store.ts";
 import { textOf } from "./xml-text.ts";
@@ -30,7 +31,18 @@ const clockSkew: Row = [
   "denied",
   () => "the clocks of this machine and of the store differ too much: set this machine's time",
 ];
-const full: Row = ["full", ({ bucket }) => `the bucket ${bucket} is full: raise its quota`];
+const full: Row = [
+  "full",
+  ({ bucket }, xml) => {
+    // A backup server passes on what its file system lacks (folder-faults.ts).
+    const lack = Object.values(shortages)
+      .map(({ cause, advice }) => `is full${cause}: ${advice}`)
+      .find((text) => xml.includes(`its file system ${text}`));
+    return lack
+      ? `the file system of ${bucket} ${lack}`
+      : `the bucket ${bucket} is full: raise its quota`;
+  },
+];
 const lacksThat: Row = ["unsupported", ({ origin }) => `${origin} cannot do this`];
 
 /** Maps the error codes of Amazon S3 and of compatible stores to a fault and advice. */

@@ -1,5 +1,5 @@
 import { createHash, generateKeyPairSync, randomBytes, X509Certificate } from "node:crypto";
-import { rmSync } from "node:fs";
+import { lstatSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { formatVersions, parseVersioned, unreadableText } from "../../../brick/format-versions.ts";
@@ -101,8 +101,14 @@ export function handOverAccessToken(
 ): string {
   if (isTerminal) return `The access token:\n${accessToken}`;
   const path = join(folder, accessTokenFileName);
-  rmSync(path, { force: true });
-  writePrivateFile(path, `${accessToken}\n`);
+  const text = `${accessToken}\n`;
+  // A file that is right stays, because a full file system would not take a new one.
+  const found = lstatSync(path, { throwIfNoEntry: false });
+  const isPrivate = found?.isFile() && found.nlink === 1 && (found.mode & 0o077) === 0;
+  if (!isPrivate || readPlainFile(path)?.toString() !== text) {
+    rmSync(path, { force: true });
+    writePrivateFile(path, text);
+  }
   return `The access token is in ${path}`;
 }
 

@@ -2,8 +2,10 @@ import fs from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { z } from "zod";
 import { parseVersioned, unreadableText, withVersion } from "../../../brick/format-versions.ts";
-import { nearestExisting } from "../../linux/disks-io.ts";
+import { nearestExisting, realPathOf } from "../../linux/disks-io.ts";
 import { syncFolder, writeDurably } from "../../linux/durable-files-io.ts";
+import { liesIn, mountOf, mountsIn } from "../../linux/mounts.ts";
+import { textAt } from "../../linux/optional-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { type BrickIdentity, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { stateFolder } from "../data-folder/known-clusters-io.ts";
@@ -18,6 +20,8 @@ const recordSchema = z.object({
   number: z.int(),
   /** Whether the folder was on another file system than this record. */
   hasOwnDisk: z.boolean(),
+  /** Where that disk was mounted. The bare mount point may be on a third file system. */
+  mountPoint: z.string().optional(),
 });
 export type BrickRecord = z.infer<typeof recordSchema>;
 
@@ -42,14 +46,28 @@ export function writeRecord(folder: string, { clusterId, number }: BrickIdentity
   const path = recordPath(folder);
   fs.mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const record: BrickRecord = { clusterId, number, hasOwnDisk: hasOwnDisk(folder) };
+  if (record.hasOwnDisk) record.mountPoint = mountPointOf(folder);
   writeDurably(path, `${JSON.stringify(withVersion("bootstrap record", record))}\n`);
   for (const each of [stateFolder(), dirname(stateFolder())]) syncFolder(each);
 }
 
 /** Device numbers change at a reboot, so they are compared with each other, and never stored. */
-export function hasOwnDisk(folder: string): boolean {
+function hasOwnDisk(folder: string): boolean {
   const deviceOf = (path: string) => fs.statSync(nearestExisting(resolve(path))).dev;
   return deviceOf(folder) !== deviceOf(stateFolder());
+}
+
+function mountPointOf(folder: string): string {
+  return mountOf(realPathOf(folder), mountsIn(textAt("/proc/self/mountinfo")))?.point ?? "/";
+}
+
+/** Whether the folder's own disk is missing from the place where it was. */
+export function isUnmounted(folder: string, record: BrickRecord): boolean {
+  if (!record.hasOwnDisk) return false;
+  const { mountPoint = "/" } = record;
+  const isBare =
+    liesIn(realPathOf(folder), mountPoint) && !liesIn(mountPointOf(folder), mountPoint);
+  return isBare || !hasOwnDisk(folder);
 }
 
 /** Without --bootstrap, only a brick on its own disk has a record, and it runs without one too. */
@@ -64,8 +82,7 @@ export function recordOwnDisk(folder: string): void {
 /** Throws if the folder, which has no brick, had one on a disk that is not mounted now. */
 export function refuseBareMountPoint(folder: string): void {
   const record = readRecord(folder);
-  if (record === null || !record.hasOwnDisk || hasOwnDisk(folder)) return;
-  throw missingBrick(folder, record);
+  if (record !== null && isUnmounted(folder, record)) throw missingBrick(folder, record);
 }
 
 /** The refusal of an empty folder that had a brick. `ifLost` says how to replace that brick. */

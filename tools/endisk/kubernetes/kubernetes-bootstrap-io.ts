@@ -13,7 +13,7 @@ import { syncFolder } from "../../linux/durable-files-io.ts";
 import { makeBrick, recordBrick } from "../bootstrap/bootstrap-io.ts";
 import {
   type BrickRecord,
-  hasOwnDisk,
+  isUnmounted,
   missingBrick,
   readRecord,
 } from "../bootstrap/brick-record-io.ts";
@@ -160,9 +160,8 @@ async function joinNamed(options: BrickOptions, secret: StoredData, record: Bric
   const { items: bricks } = valueOrThrow(await api("GET /v1/bricks"));
   if (record !== null) {
     const old = bricks.find(({ number }) => number === record.number);
-    const isUnmounted = record.hasOwnDisk && !hasOwnDisk(folder);
     const isExpected = old && old.status !== "removed" && old.status !== "failed";
-    if (isUnmounted || isExpected) throw stillMissing(folder, record);
+    if (isUnmounted(folder, record) || isExpected) throw stillMissing(folder, record);
   }
   const reachable = bricks.filter((brick) => brick.reachable);
   if (reachable.length === 0) return "no brick of the cluster is up";

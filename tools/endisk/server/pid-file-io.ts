@@ -28,9 +28,10 @@ export interface PidFile {
  * file, because pids are reused and differ between containers. The kernel releases the lock when
  * the process ends; children do not inherit it (O_CLOEXEC). The file is never removed: otherwise
  * two processes could lock two different files of the same name.
+ * @param needsPid If false, the lock alone will do on a full file system.
  * @throws BrickStartError if the folder is in use, or if root would write into another user's.
  */
-export async function takePidFile(path: string): Promise<PidFile> {
+export async function takePidFile(path: string, { needsPid = true } = {}): Promise<PidFile> {
   requireTrustedParents(dirname(path));
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   requireOwnFolder(dirname(path));
@@ -45,8 +46,12 @@ export async function takePidFile(path: string): Promise<PidFile> {
       }
       await sleep(lockRetryMs);
     }
-    ftruncateSync(file, 0);
-    writeSync(file, `${process.pid}\n`);
+    const writePid = () => {
+      ftruncateSync(file, 0);
+      writeSync(file, `${process.pid}\n`);
+    };
+    if (needsPid) writePid();
+    else unlessFull(writePid);
   } catch (error) {
     closeSync(file);
     throw error;
@@ -62,8 +67,12 @@ export async function takePidFile(path: string): Promise<PidFile> {
 
 /** On a full file system the process id may stay, as it does after a crash. */
 function clear(file: number): void {
+  unlessFull(() => ftruncateSync(file, 0));
+}
+
+function unlessFull(change: () => void): void {
   try {
-    ftruncateSync(file, 0);
+    change();
   } catch (error) {
     if (!isShortage(errorCodeOf(error))) throw error;
   }

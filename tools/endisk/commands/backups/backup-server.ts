@@ -55,7 +55,7 @@ async function open(given: string, options: OpenOptions): Promise<void> {
   const address = parseOptional("--address", options.address, reachedAddressSchema);
   if (options.data === undefined) throw new UsageError("--data is missing");
   const folder = resolve(options.data);
-  const pidFile = await takePidFile(`${folder}/server.pid`);
+  const pidFile = await takePidFile(`${folder}/server.pid`, { needsPid: false });
   // Imported on demand, so that other commands do not load this code.
   const { openBackupServer } = await import("../../backup-server/server-process-io.ts");
   const { handOverAccessToken } = await import("../../backup-server/server-identity-io.ts");

@@ -13,6 +13,7 @@ import { votersWanted } from "../../../../control/planning/voters.ts";
 import { bricksText, counted } from "../../../../control/state/counted-text.ts";
 import { isLoopback } from "../../../../control/state/hosts/access.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { refuseBareMountPoint } from "../../bootstrap/brick-record-io.ts";
 import { requireOutsideImage } from "../../bootstrap/container-io.ts";
 import { findCluster, upFolderDefault } from "../../client/find-cluster-io.ts";
 import { startingBricks } from "../../client/starting-bricks-io.ts";
@@ -150,6 +151,7 @@ async function up(plan: UpPlan): Promise<void> {
   const newCount = newBricks(plan).length;
   if (newCount > 0) {
     requireOutsideImage(plan.folder);
+    for (const number of newBricks(plan)) refuseBareMountPoint(brickFolder(plan, number));
     requireSpace(plan.folder, newCount);
   }
   const pidFile = join(plan.folder, "endisk.pid");
