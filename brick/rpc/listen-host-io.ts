@@ -24,7 +24,9 @@ export async function listenHost(host: string): Promise<string> {
 
 /** The loopback address that a name means on this machine, though it does not say so; else null. */
 export async function loopbackAddressOf(host: string): Promise<string | null> {
-  if (isIP(host) !== 0 || /(^|[.-])(localhost|loopback)\d?(\.|$)/i.test(host)) return null;
+  // The resolver also reads 127.000.001.001 as an address, and portals trust that as loopback.
+  const isAddress = isIP(host) !== 0 || /^[\d.]+$/.test(host);
+  if (isAddress || /(^|[.-])(localhost|loopback)\d?(\.|$)/i.test(host)) return null;
   const { address } = await dns.lookup(host);
   return address === "::1" || address.startsWith("127.") ? address : null;
 }

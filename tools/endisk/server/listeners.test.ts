@@ -8,6 +8,7 @@ import { openNetwork } from "../../../brick/rpc/network-io.ts";
 import { RealSiteNetwork } from "../../../brick/site/site-network-io.ts";
 import { listenApiFront } from "../../../control/api/api-front-io.ts";
 import { probePort } from "../../../control/api/blocked-ports-io.ts";
+import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { startPortal } from "../../../iscsi/portal.ts";
 import { TestAuthority } from "../../../iscsi/testing/authority.ts";
 import { memoryDirectory } from "../../../iscsi/testing/memory-volume.ts";
@@ -62,6 +63,7 @@ test("only the machine's own name opens more than loopback", async (t) => {
     [`${hostname()}.example.org`, "127.0.0.1", hostname() !== "localhost"],
     [hostname(), "192.0.2.7", false],
     ["127.0.1.1", "127.0.1.1", false],
+    ["127.000.001.001", "127.0.1.1", false],
     ["localhost", "127.0.1.1", false],
     ["localhost.localdomain", "127.0.0.1", false],
     [`${hostname()}.localhost`, "127.0.0.1", false],
@@ -71,6 +73,8 @@ test("only the machine's own name opens more than loopback", async (t) => {
   for (const [host, address, isOpened] of cases) {
     const lookup = t.mock.method(dns, "lookup", async () => ({ address, family: 4 }));
     assert.equal(isWildcard(await listenHost(host)), isOpened, host);
+    // Portals and peers trust such a host to be out of the network's reach.
+    assert.ok(!isOpened || !isLoopback(host), host);
     lookup.mock.restore();
   }
 });
