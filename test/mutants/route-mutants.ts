@@ -72,7 +72,7 @@ export const routeMutants: readonly Mutant[] = [
     {
       name: "routes: replies have no warnings",
       file: "control/api/http/dispatch.ts",
-      text: "admin.withWarnings(() => outwaiting(admin.node, act))",
+      text: "admin.withWarnings(actPatiently)",
       instead: "act()",
       scenario: "the answer and the status name each protection that ends, until it is back",
     },

@@ -1,4 +1,5 @@
 import { backoffMs, pauseFor } from "../../../brick/platform/pause.ts";
+import type { Clock } from "../../../brick/platform/platform.ts";
 import { noQuorumText } from "../../health/quorum.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { CommandFault } from "../../state/command-result.ts";
@@ -20,6 +21,9 @@ export class Refusal extends Error {
   }
 }
 
+/** What each fault was made of, so that `unwrap` does not change the kind of a refusal. */
+const refusalsByFault = new WeakMap<AdminFault, Refusal>();
+
 /** Runs `act`, and turns its result or `Refusal` into a reply. Other errors propagate as bugs. */
 export async function replyOf<Value>(act: () => Promise<Value>): Promise<AdminReply<Value>> {
   try {
@@ -27,7 +31,9 @@ export async function replyOf<Value>(act: () => Promise<Value>): Promise<AdminRe
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     const { code, message, askAnother } = error;
-    return { ok: false, fault: { code, message, ...(askAnother && { askAnother }) } };
+    const fault = { code, message, ...(askAnother && { askAnother }) };
+    refusalsByFault.set(fault, error);
+    return { ok: false, fault };
   }
 }
 
@@ -35,7 +41,7 @@ export async function replyOf<Value>(act: () => Promise<Value>): Promise<AdminRe
 export function unwrap<Value>(reply: AdminReply<Value>): Value {
   if (reply.ok) return reply.value;
   const { code, message, askAnother }: AdminFault = reply.fault;
-  throw new Refusal(code, message, askAnother);
+  throw refusalsByFault.get(reply.fault) ?? new Refusal(code, message, askAnother);
 }
 
 const faultCodes: Record<CommandFault["code"], AdminFaultCode> = {
@@ -78,17 +84,13 @@ export function refusalOf({ code, message }: CommandFault): Refusal {
 }
 
 /** Runs a route again while a command of it is refused for a passing reason, for a limited time. */
-export async function outwaiting<Value>(
-  node: BrickNode,
-  act: () => Promise<Value>,
-): Promise<Value> {
+export async function outwaiting<Value>(clock: Clock, act: () => Promise<Value>): Promise<Value> {
   let untilMs: number | undefined;
   for (let failures = 1; ; failures += 1) {
     try {
       return await act();
     } catch (error) {
       if (!(error instanceof PassingRefusal)) throw error;
-      const { clock } = node.platform;
       untilMs ??= clock.nowMs() + passingMsMax;
       if (clock.nowMs() >= untilMs) throw error;
       await pauseFor(clock, backoffMs(failures, againMsFirst, againMsMax));

@@ -133,7 +133,8 @@ export async function carryOut(
     if (needsLeader(name) && isManaging && !hasLease(admin)) await catchUp(route, request, admin);
     const act = () => route.act(admin, input);
     if (!isChange(name)) return act();
-    const acting = isManaging ? admin.withWarnings(() => outwaiting(admin.node, act)) : act();
+    const actPatiently = () => outwaiting(admin.node.platform.clock, act);
+    const acting = isManaging ? admin.withWarnings(actPatiently) : act();
     // The route has run up to its first wait. If that is a read which fails, it has done nothing.
     hasBegun = Promise.allSettled([admin.lastRead]).then(([read]) => read.status === "fulfilled");
     return acting;
