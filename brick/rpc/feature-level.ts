@@ -22,17 +22,34 @@ export interface LevelRange {
   readonly newest: number;
 }
 
+/** The level from which a cluster has each feature. Below it, bricks act as the older builds do. */
+const levelOf = {
+  earlyRebuild: 2,
+  networkChecks: 2,
+  fallback: 2,
+  skippedShards: 2,
+  siteFencing: 2,
+  fullBackupAfterLoss: 2,
+  spareForWrites: 2,
+  rebalancingForRepair: 2,
+  extraUndoSnapshots: 2,
+} as const;
+
+export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {
+  return state.level >= levelOf[feature];
+}
+
 /** The feature levels that this build supports. */
 export const ownLevels: FeatureLevels = {
   oldest: 1,
   newest: 2,
   messages: new Map(),
   commands: new Map([
-    ["skipShards", 2],
-    ["fenceSiteBricks", 2],
-    ["noteFallback", 2],
-    ["beginRebuild", 2],
-    ["noteDiskFailure", 2],
+    ["skipShards", levelOf.skippedShards],
+    ["fenceSiteBricks", levelOf.siteFencing],
+    ["noteFallback", levelOf.fallback],
+    ["beginRebuild", levelOf.earlyRebuild],
+    ["noteDiskFailure", levelOf.earlyRebuild],
   ]),
 };
 

@@ -1,4 +1,5 @@
 import type { BrickRecord, ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { Command } from "../state/commands.ts";
 import { isIrreplaceable } from "../state/shards/fallbacks.ts";
 import { looksDrained } from "./drained.ts";
@@ -16,15 +17,12 @@ export interface AbsenceTiming {
   readonly permanentAfterMs: number;
 }
 
-/** The feature level that has `beginRebuild`. Below it, only `brickFailed` starts a rebuild. */
-const rebuildLevel = 2;
-
 /** The waits that hold in this cluster. A time that an operator has set replaces both. */
 export function absenceTimingOf(state: ClusterState, defaults: AbsenceTiming): AbsenceTiming {
   const setMs = state.settings?.lostAfterMs;
   const permanentAfterMs = setMs ?? defaults.permanentAfterMs;
-  if (state.level < rebuildLevel) return { permanentAfterMs, silentAfterMs: permanentAfterMs };
-  return { permanentAfterMs, silentAfterMs: setMs ?? defaults.silentAfterMs };
+  const silentMs = hasFeature(state, "earlyRebuild") ? defaults.silentAfterMs : permanentAfterMs;
+  return { permanentAfterMs, silentAfterMs: setMs ?? silentMs };
 }
 
 /** The cluster time at which the rebuild of a brick that is down begins. */
@@ -46,7 +44,7 @@ export function absenceCommand(
   if (rebuildSinceMs === undefined) {
     if (clusterNowMs < rebuildDueMs(brick, timing)) return null;
     if (isIrreplaceable(state, number)) return null;
-    return { type: state.level < rebuildLevel ? "brickFailed" : "beginRebuild", number };
+    return { type: hasFeature(state, "earlyRebuild") ? "beginRebuild" : "brickFailed", number };
   }
   if (moving || clusterNowMs - downSinceMs < timing.permanentAfterMs) return null;
   return looksDrained(state, number) ? { type: "brickFailed", number } : null;

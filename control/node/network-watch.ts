@@ -3,6 +3,7 @@ import { brokenLinksMax } from "../../brick/cluster/broken-links.ts";
 import { hasBadLinks } from "../../brick/cluster/placement/bypass.ts";
 import type { Clock, Inquiries } from "../../brick/platform/platform.ts";
 import type { Trace } from "../../brick/platform/traces.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import { LinkWatch } from "../../brick/rpc/link-watch.ts";
 import type { Paths } from "../../brick/rpc/paths.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -20,7 +21,7 @@ export function watchLinks(
   trace: Trace,
   control: () => Control | null,
 ): { links: LinkWatch; inquiries: Inquiries } {
-  const isOn = () => (control()?.state().level ?? 0) >= 2;
+  const isOn = () => control() !== null && hasFeature(control()!.state(), "networkChecks");
   const links = new LinkWatch({
     ...{ clock, trace, paths },
     addressOf: (peer) => (isOn() ? control()!.peers().get(peer)?.address : undefined),

@@ -4,6 +4,7 @@ import { type ClusterState, isReachable } from "../../brick/cluster/cluster-stat
 import { domainsOf } from "../../brick/cluster/placement/failure-domain.ts";
 import type { Workers } from "../../brick/platform/workers.ts";
 import { parseAddress } from "../../brick/rpc/address.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { Paths } from "../../brick/rpc/paths.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { isLoopback } from "../state/hosts/access.ts";
@@ -63,7 +64,8 @@ export class PortWatch {
 
   #targets() {
     const [state, { self }] = [this.#deps.state(), this.#deps];
-    if (state.level < 2 || !portCheckers(state).some(({ number }) => number === self)) return [];
+    if (!hasFeature(state, "networkChecks")) return [];
+    if (!portCheckers(state).some(({ number }) => number === self)) return [];
     const domainOf = domainsOf(state).of;
     return Object.values(state.bricks)
       .filter((it) => isReachable(it) && !it.isStopping && domainOf(it.number) !== domainOf(self))

@@ -1,13 +1,11 @@
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { isSkipped, isSteady } from "../../brick/cluster/epochs.ts";
 import { isShardLost } from "../../brick/cluster/losses.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { CommandOf } from "../state/commands.ts";
 import { isSkipOver } from "../state/shards/gc-commands.ts";
 import { liveMembers } from "../state/shards/shard-commands.ts";
-
-/** The feature level that has `skipShards`. */
-const skipLevel = 2;
 
 /** A brick's report on garbage that waits for collection. */
 export interface GarbageReport {
@@ -58,7 +56,7 @@ export function planGc(
   const isSkipDue =
     counted.some((shard) => isShardLost(state, state.shards[shard]!)) ||
     (left.length > 0 && left.every(isLate));
-  if (isSkipDue && state.level >= skipLevel) {
+  if (isSkipDue && hasFeature(state, "skippedShards")) {
     return { type: "skipShards", expect: epoch, shards: all.filter(isUnavailable) };
   }
   if (marked < epoch) {

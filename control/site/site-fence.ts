@@ -1,6 +1,7 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { isRemoved } from "../../brick/cluster/cluster-state.ts";
 import { type ExpulsionNotice, hasExpelledAll } from "../../brick/cluster/records/sites.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import { secretInForce } from "../api/secret-seal.ts";
 import type { PairingDeps } from "./pairing.ts";
 
@@ -15,15 +16,12 @@ import type { PairingDeps } from "./pairing.ts";
  * stops them. The notice is signed with their cluster's secret, so a site cannot make one up.
  */
 
-/** The feature level from which a cluster sends notices, and keeps those of other sites. */
-const fenceLevel = 2;
-
 /** Undefined unless this cluster has committed a forced quorum. */
 export function ownNotice({ control, secrets }: PairingDeps): ExpulsionNotice | undefined {
   const state = control.state();
   const { expelled: bricks } = control.members();
-  // Below that level, some bricks may send no notice, and would be refused.
-  if (bricks === undefined || state.level < fenceLevel) return undefined;
+  // Without the feature, some bricks may send no notice, and would be refused.
+  if (bricks === undefined || !hasFeature(state, "siteFencing")) return undefined;
   if (!bricks.every((brick) => isRemoved(state, brick))) return undefined;
   return { bricks, proof: proofOf(secretInForce(secrets, state), bricks).toString("hex") };
 }
@@ -35,9 +33,9 @@ export async function keepNotice(
   expelled: ExpulsionNotice | undefined,
 ): Promise<boolean> {
   const isNews = () => {
-    const { level, sites } = control.state();
-    if (level < fenceLevel || !(id in sites)) return false;
-    const [known, named] = [sites[id]!.expelled?.bricks, expelled?.bricks];
+    const state = control.state();
+    if (!hasFeature(state, "siteFencing") || !(id in state.sites)) return false;
+    const [known, named] = [state.sites[id]!.expelled?.bricks, expelled?.bricks];
     return hasExpelledAll(named, known) && !hasExpelledAll(known, named);
   };
   if (expelled === undefined || !isNews()) return true;

@@ -1,4 +1,5 @@
 import { blake3 } from "../../blake3.ts";
+import { hasFeature } from "../../rpc/feature-level.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import {
   type BrickRecord,
@@ -30,10 +31,10 @@ export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {
 }
 
 /** The bricks that hosts cannot use, or that a drain or a rebuild cannot while one is running. */
-export function closedBricks({ bricks, level }: ClusterState): BrickRecord[] {
-  const all = Object.values(bricks);
-  // `beginRebalance` is applied by this, and bricks of level 1 know only full ones.
-  const isMoving = level >= 2 && all.some(({ moving }) => moving);
+export function closedBricks(state: ClusterState): BrickRecord[] {
+  const all = Object.values(state.bricks);
+  // This decides how `beginRebalance` is applied, so all bricks must agree on it.
+  const isMoving = hasFeature(state, "rebalancingForRepair") && all.some(({ moving }) => moving);
   return all.filter((brick) => brick.full || (isMoving && !mayTake(brick, "repair")));
 }
 

@@ -1,5 +1,6 @@
 import { type ClusterState, snapshotById } from "../../../brick/cluster/cluster-state.ts";
 import { type BackupRunRecord, backupSnapshotIds } from "../../../brick/cluster/records/backups.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { withoutVolumes } from "../snapshots/schedule-commands.ts";
 import { kept, withEach } from "../tables.ts";
 
@@ -45,7 +46,7 @@ function neededParts({ backupRuns, backedUp }: ClusterState): string[] {
  * backup would skip the reverted grains as unchanged, and so differ from its volume.
  */
 export function withoutBackupBases(state: ClusterState): ClusterState {
-  if (state.level < 2) return state;
+  if (!hasFeature(state, "fullBackupAfterLoss")) return state;
   const isNoBase = true;
   return {
     ...state,

@@ -7,6 +7,7 @@ import {
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
 import { bricksToBypass, takesWork } from "../../../brick/cluster/placement/bypass.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { linkFaults } from "../../../brick/rpc/paths.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import {
@@ -64,7 +65,7 @@ export function survivesStops(state: ClusterState): boolean {
 function setImpairment(state: ClusterState, command: CommandOf<"setImpairment">): Applied {
   const { number, boot, impairment } = command;
   const isLinkFault = linkFaults.some((fault) => fault === impairment);
-  if (isLinkFault && state.level < 2) {
+  if (isLinkFault && !hasFeature(state, "networkChecks")) {
     return refuse(state, "not_now", "a verdict on links needs feature level 2");
   }
   // Bad links may take a brick down before they are proven.

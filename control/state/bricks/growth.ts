@@ -15,6 +15,7 @@ import {
 import { stays, takesNew } from "../../../brick/cluster/placement/placement.ts";
 import { writingBricks } from "../../../brick/cluster/placement/redundancy.ts";
 import { fillOf, isCounting, mayTake } from "../../../brick/cluster/space/brick-space.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
 /**
@@ -66,7 +67,7 @@ export function withSubstitute(state: ClusterState, lost: BrickRecord): ClusterS
  * because a reboot must move no data.
  */
 export function withSpareForWrites(state: ClusterState): ClusterState {
-  const spares = state.level >= 2 ? readySpares(state) : [];
+  const spares = hasFeature(state, "spareForWrites") ? readySpares(state) : [];
   if (spares.length === 0) return state;
   const { of, count } = domainsOf(state);
   const writing = writingBricks(state).all;

@@ -13,6 +13,7 @@ import {
 } from "../../../brick/cluster/placement/failure-domain.ts";
 import { isExpected } from "../../../brick/cluster/placement/placement.ts";
 import type { Fallback } from "../../../brick/cluster/records/fallback.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { withoutBackupsOf } from "../backups/backup-snapshots.ts";
 import { kept } from "../tables.ts";
@@ -27,7 +28,7 @@ export function nextFallback(
   { recovery, fallsBack }: { recovery: boolean; fallsBack?: string | undefined },
 ): Fallback | undefined {
   const { view, members, damaged, fallback } = state.shards[number]!;
-  if (state.level < 2) return undefined;
+  if (!hasFeature(state, "fallback")) return undefined;
   // A merge may end anywhere.
   if (recovery) return fallback && (fallsBack === "current" ? fallback : outdated(fallback));
   const bricks = members.filter((brick) => !damaged.includes(brick));
@@ -46,7 +47,7 @@ export function nextFallback(
  */
 export function isIrreplaceable(state: ClusterState, number: BrickNumber): boolean {
   const brick = brickOf(state, number);
-  if (state.level < 2 || brick?.status !== "down") return false;
+  if (!hasFeature(state, "fallback") || brick?.status !== "down") return false;
   const { of, isShared } = domainsOf(state);
   if (!isShared || brick.hasFailedDisk || !isExpected(brick)) return false;
   const all = Object.values(state.bricks);

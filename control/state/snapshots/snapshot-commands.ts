@@ -16,6 +16,7 @@ import { backupSnapshotIds } from "../../../brick/cluster/records/backups.ts";
 import { areSameLabels, labelled } from "../../../brick/cluster/records/labels.ts";
 import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { snapshotText } from "../../../brick/volume/attach/snapshot-taker.ts";
 import { runReading, withoutBackupsOf } from "../backups/backup-snapshots.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
@@ -65,7 +66,7 @@ const cutMsMax = 60_000;
 /** Clocks drift, so locks that expire within this time of each other count as the same. */
 const lockSlackMs = 60_000;
 /** A volume at its limit of snapshots can still be rolled back this often. */
-const undoSnapshotsSpare = 64;
+const undoSnapshotsExtra = 64;
 
 export const snapshotCommands = {
   /**
@@ -402,8 +403,9 @@ function limitReached(
   }
   if (kind !== "named" && kind !== "scheduled") return null;
   const [{ records }, { max }] = [tallyOf(state, "snapshots"), limitsOfEach.snapshots];
-  const spare = state.level >= 2 && name.startsWith(undoPrefix) ? undoSnapshotsSpare : 0;
-  const full = volumes.find(({ uuid }) => (records.get(uuid) ?? 0) >= max + spare);
+  const mayExceed = name.startsWith(undoPrefix) && hasFeature(state, "extraUndoSnapshots");
+  const extra = mayExceed ? undoSnapshotsExtra : 0;
+  const full = volumes.find(({ uuid }) => (records.get(uuid) ?? 0) >= max + extra);
   if (full === undefined) return null;
   return `volume ${full.name} has ${max} snapshots, which is the limit; delete some`;
 }
