@@ -40,13 +40,13 @@ export const journalCommands = {
   /** A null rule removes the volume's journal with all its recovery points. */
   setJournal: addingCommand(setJournal, { uuid: id128, journal: journalRule.nullable() }),
   /**
-   * Drops expired recovery points. When free space is low, it also drops those older than
+   * Drops expired recovery points. To shorten the journals, it also drops those older than
    * `beforeMs` (cluster time). Otherwise `beforeMs` is 0.
    */
   trimJournals: leaderCommand(trimJournals, {
     uuids: z.array(id128).min(1).max(limits.journals.max).readonly(),
     beforeMs: counter,
-    /** A project is short of quota, but the cluster is not short of space. */
+    /** They are shortened for a project's quota. Only 1.0.0-rc.1 shortens them for space. */
     forQuota: z.literal(true).optional(),
   }),
 };

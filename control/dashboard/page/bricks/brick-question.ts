@@ -39,7 +39,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
   use: (name) => ({
     title: `Use ${name} now?`,
     button: "Use it",
-    text: "It is a spare, which waits until another brick is lost. If it takes data now, it cannot become a spare again.",
+    text: "It is a spare, which stays empty until a brick is rebuilt, or writes need a second copy. If it takes data now, it cannot become a spare again.",
     act: (number) => api("POST /v1/bricks/{number}/use", { number }),
     said: `${name} takes data now`,
     isDanger: false,
