@@ -63,7 +63,7 @@ export const brickCommands = {
     apiAddress: reachableAddress,
     domain: failureDomain,
     capacityBytes: counter,
-    /** A spare stores no data until another brick is lost. */
+    /** A spare stores no data until a brick is rebuilt, or writes need a second copy. */
     spare: z.boolean(),
     witness: z.literal(true).optional(),
   }),
