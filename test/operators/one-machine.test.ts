@@ -34,7 +34,10 @@ for (const hasWitness of [false, true]) {
           }
           await goThrough(machines, failure, t);
         } catch (error) {
-          for (const line of machines?.cluster.lines.slice(-150) ?? []) t.diagnostic(line);
+          // The runner prints errors only after the last row, which takes many minutes.
+          for (const line of [...(machines?.cluster.lines.slice(-150) ?? []), String(error)]) {
+            t.diagnostic(line);
+          }
           await discard();
           throw error;
         }
