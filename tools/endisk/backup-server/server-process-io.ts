@@ -5,6 +5,7 @@ import { createHttpsServer } from "../../../brick/backup/server/backup-server-io
 import { accessTokenText } from "../../../brick/backup/store/access-token.ts";
 import { FolderStore } from "../../../brick/backup/store/folder-store-io.ts";
 import type { Address } from "../../../brick/rpc/address.ts";
+import { listenHost } from "../../../brick/rpc/listen-host-io.ts";
 import { establishServer, fingerprintOf, identityFileName } from "./server-identity-io.ts";
 
 export interface BackupServerOptions {
@@ -34,7 +35,7 @@ export async function openBackupServer(options: BackupServerOptions): Promise<Op
   );
   const certificate = { cert: identity.certificate, key: identity.privateKey };
   const server = createHttpsServer({ backupServer, credentials: identity, certificate, log });
-  server.listen(listen.port, listen.host);
+  server.listen(listen.port, await listenHost(listen.host));
   await once(server, "listening");
   const fingerprint = fingerprintOf(identity);
   return {

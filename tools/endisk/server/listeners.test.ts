@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import dns from "node:dns/promises";
-import { hostname } from "node:os";
+import { mkdtempSync, rmSync } from "node:fs";
+import { hostname, tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
 import { isWildcard, parseAddress } from "../../../brick/rpc/address.ts";
 import { listenHost } from "../../../brick/rpc/listen-host-io.ts";
@@ -12,11 +14,13 @@ import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { startPortal } from "../../../iscsi/portal.ts";
 import { TestAuthority } from "../../../iscsi/testing/authority.ts";
 import { memoryDirectory } from "../../../iscsi/testing/memory-volume.ts";
+import { freePort } from "../../../test/harness/free-port-io.ts";
+import { openBackupServer } from "../backup-server/server-process-io.ts";
 
 const log = () => {};
 const secret = Buffer.alloc(32);
 
-/** Each opens one of a brick's listeners on a free port. */
+/** Each opens one of END's listeners on a free port. */
 const listeners = {
   peer: async (host: string) => {
     const identity = { self: 1, clusterId: "0".repeat(32), secret, encrypt: true };
@@ -46,6 +50,12 @@ const listeners = {
   site: async (host: string) => {
     const network = await new RealSiteNetwork(null).openPort(`${host}:0`);
     return { port: parseAddress(network.address!).port, close: () => network.close() };
+  },
+  "backup server's": async (host: string) => {
+    const [folder, port] = [mkdtempSync(join(tmpdir(), "endisk-server-")), await freePort()];
+    const place = { folder, listen: { host, port }, address: `${host}:${port}` };
+    const server = await openBackupServer({ ...place, name: "lab", sizeBytes: 2 ** 30, log });
+    return { port, close: () => server.close().finally(() => rmSync(folder, { recursive: true })) };
   },
 };
 
