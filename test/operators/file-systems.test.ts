@@ -191,6 +191,8 @@ for (const name of ["ext4 has no bytes", "ext4 has no inodes", "others use up a 
     });
     await stop();
     way.useUp!(others);
+    // Beyond a quota, deleting a file makes no space for another.
+    if (way.quota) await run("btrfs", "qgroup", "limit", "8M", folder);
     server = await openBackupServerProcess("lab", data, port);
     const again = serverStore(server.accessToken);
     assert.ok((await again.get("blocks/1"))?.bytes.equals(object));
@@ -241,6 +243,11 @@ test("overwrites that fit never fill btrfs, also if the log's folder exists", as
   const prng = new Prng(1);
   const anyPiece = () => [prng.between(0, 879) * 128 * KiB, 128 * KiB] as const;
   assert.equal((await writeNew(cluster, ...Array.from({ length: 1500 }, anyPiece))).code, 0);
+  await run("sync", "--file-system", folder);
+  const { blocks, bfree, bsize } = fs.statfsSync(folder);
+  const filesBytes = Number.parseInt(await run("du", "--summarize", "--bytes", folder), 10);
+  const hiddenBytes = (blocks - bfree) * bsize - filesBytes;
+  assert.ok(hiddenBytes < 16 * MiB, `old extents take ${hiddenBytes} bytes`);
   for (const line of (await run("lsattr", log)).trim().split("\n")) assert.match(line, /^\S*C/);
 });
 
