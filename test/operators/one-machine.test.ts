@@ -14,6 +14,8 @@ import { succeeds } from "../harness/wait-io.ts";
 const pauseMsMax = 15_000;
 /** Longer than a pause may be, so that hosts cannot pass by waiting for the failure's end. */
 const failureMs = 20_000;
+/** Hosts go on for this long after the return. Repair yields to them, and ends afterwards. */
+const returnMs = 5000;
 const namedMsMax = 60_000;
 const seed = Number(process.env.SEED ?? 1);
 
@@ -79,8 +81,10 @@ async function goThrough(machines: ThreeMachines, failure: MachineFailure, t: Te
     await machines.network.heal();
     await failure.end?.(strike);
     if (!cluster.isRunning(victim)) cluster.restartBrick(victim);
-    await untilWell(machines);
+    await untilBack(machines, victim);
+    await sleep(returnMs);
     await pauses.stopHosts();
+    await untilWell(machines);
   }
   t.diagnostic(`brick ${victim}: paused ${atFailureMs} ms, ${pauses.longestMs} with the return`);
   for (const { report } of hosts) {
@@ -157,6 +161,15 @@ async function untilNamed({ cluster }: ThreeMachines, { problem }: MachineFailur
   };
   const isNamed = async () => (await succeeds(look())) && seen.has(problem);
   await cluster.waitFor(problem, isNamed, { limitMs: namedMsMax, found: () => `but ${[...seen]}` });
+}
+
+async function untilBack({ cluster }: ThreeMachines, victim: number): Promise<void> {
+  const isBack = async () => {
+    const { bricks, shards } = await cluster.status();
+    const { status, condition } = bricks.find(({ number }) => number === victim)!;
+    return status === "up" && condition === undefined && shards.healthy === shards.total;
+  };
+  await cluster.waitFor(`brick ${victim} back`, () => isBack().catch(() => false));
 }
 
 async function untilWell({ cluster }: ThreeMachines): Promise<void> {
