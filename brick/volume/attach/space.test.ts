@@ -45,10 +45,11 @@ test("draining and full bricks add no free space, and failed ones leave the pool
     poolUsedBytes: capacityBytes / 2,
     poolBytes: 4 * capacityBytes,
   });
-  cluster.setBrick(2, { status: "draining" });
+  cluster.setBrick(2, { status: "draining", usedBytes: capacityBytes / 4 });
   cluster.setBrick(3, { full: true });
   assert.equal(space().freeBytes, capacityBytes / 2);
   cluster.setBrick(4, { status: "failed", reachable: false });
   assert.equal(space().freeBytes, 0);
-  assert.equal(space().poolBytes, 3 * capacityBytes);
+  // A draining brick takes no data, so only what it still holds belongs to the pool.
+  assert.equal(space().poolBytes, 2.25 * capacityBytes);
 });
