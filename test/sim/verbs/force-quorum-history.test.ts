@@ -7,7 +7,7 @@ import { KnownDisk } from "../engine/known-disk.ts";
 import { volumeName as name, SimCluster } from "../sim-cluster.ts";
 
 /**
- * Of two bricks only brick 1 votes. Brick 2 misses the last Raft entries, but logs the map entries
+ * Brick 1 is the only voter of two. Brick 2 misses the last Raft entries, but logs the map entries
  * that follow from them. A quorum is then forced from brick 2, which undoes those commands.
  */
 
