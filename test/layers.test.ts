@@ -313,6 +313,14 @@ test("state machines use no promises", () => {
   assert.deepEqual(wrong, []);
 });
 
+test("one file turns the blocks of a file system into bytes", () => {
+  const counting = product.filter(({ text }) => /\b(?:bsize|frsize|bavail|bfree)\b/.test(text));
+  assert.deepEqual(
+    counting.map(({ path }) => path),
+    ["brick/platform/linux/file-system-space.ts"],
+  );
+});
+
 /** The files that make, send and store a brick's report of its space, and the one that reads it. */
 const spaceReporters = [
   "brick/cluster/cluster-state.ts",

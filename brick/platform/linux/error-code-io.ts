@@ -2,6 +2,7 @@ import { existsSync, type StatsFs, statfsSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname } from "node:path";
 import { MiB } from "../../sizes.ts";
+import { spaceOf } from "./file-system-space.ts";
 
 /**
  * A system error's `code` does not say what has run out. Node.js has no name for EDQUOT, and the
@@ -29,6 +30,6 @@ export function errorCodeOf(error: unknown, path?: string): string {
 }
 
 /** Whether there are bytes for new files, but too few inodes. Btrfs has no limit, and reports 0. */
-export function lacksInodes({ files, ffree, bavail, bsize }: StatsFs, count: number): boolean {
-  return files > 0 && ffree < count && bavail * bsize >= freeBytesMin;
+export function lacksInodes(stats: StatsFs, count: number): boolean {
+  return stats.files > 0 && stats.ffree < count && spaceOf(stats).freeBytes >= freeBytesMin;
 }

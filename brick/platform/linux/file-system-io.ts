@@ -4,6 +4,7 @@ import { DiskError, isNoSpace, type SpaceNeed } from "../platform.ts";
 import { disableCopyOnWrite, reserveFileSpace } from "./c-library-io.ts";
 import { call } from "./disk-call.ts";
 import { lacksInodes } from "./error-code-io.ts";
+import { spaceOf } from "./file-system-space.ts";
 
 /** Where file systems differ: in what they do with an overwrite, and in what statfs(2) hides. */
 
@@ -42,7 +43,7 @@ export async function checkLimits(folder: string, { bytes, files }: SpaceNeed): 
   if (lacksInodes(stats, files))
     throw new DiskError("ENOINODE", `${stats.ffree} inodes are free, ${files} are needed`);
   // For a moment the attempt takes the space, so it leaves as much again to other writers.
-  const triedBytes = Math.min(bytes, stats.bavail * stats.bsize - bytes);
+  const triedBytes = Math.min(bytes, spaceOf(stats).freeBytes - bytes);
   let fd: number;
   try {
     fd = await call((done) => fs.open(folder, nameless | fs.constants.O_RDWR, 0o600, done));

@@ -19,6 +19,7 @@ import { disableReadAhead, dropCache, readCached, reserveFileSpace } from "./c-l
 import { CacheProbes } from "./cache-probes.ts";
 import { call, toDiskError } from "./disk-call.ts";
 import { checkLimits, preferWritesInPlace, statFileSystem } from "./file-system-io.ts";
+import { spaceOf } from "./file-system-space.ts";
 import { holdFolder } from "./held-folder-io.ts";
 import { type KvMemory, openRealKv } from "./kv-io.ts";
 import { type ReadDone, ReadRing } from "./read-ring-io.ts";
@@ -147,8 +148,7 @@ export async function openRealDisk(
     syncFolder: (folder) => syncFolder(at(folder)),
     freeBytes: async () => {
       await requireInPlace();
-      const { bavail, bsize } = await statFileSystem(root);
-      return bavail * bsize;
+      return spaceOf(await statFileSystem(root)).freeBytes;
     },
     checkLimits: (need) => checkLimits(root, need),
     openKv: async (folder) => {

@@ -8,6 +8,7 @@ import { deviceClasses } from "../../../brick/cluster/brick-reports.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { formatVersions, parseVersioned, unreadableText } from "../../../brick/format-versions.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { spaceOf } from "../../../brick/platform/linux/file-system-space.ts";
 import { holdFolder } from "../../../brick/platform/linux/held-folder-io.ts";
 import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
@@ -257,8 +258,7 @@ export function withGrownDisk(folder: string, known: BrickIdentity): BrickIdenti
 
 /** The whole size of the file system that has this folder. */
 export function fileSystemBytesOf(folder: string): number {
-  const { blocks, bsize } = statfsSync(folder);
-  return Math.max(1, blocks * bsize);
+  return Math.max(1, spaceOf(statfsSync(folder)).sizeBytes);
 }
 
 /** The options that a brick remembers. Null keeps the stored value. */
@@ -389,7 +389,6 @@ export function expectedCapacityBytes(folder: string, bricks: number): number {
 
 /** Default capacity of each of several new bricks on one file system. */
 export function offeredBytes(folder: string, bricks: number): number {
-  const { bavail, bsize } = statfsSync(folder);
-  const share = (bavail * bsize * offeredShare) / bricks;
+  const share = (spaceOf(statfsSync(folder)).freeBytes * offeredShare) / bricks;
   return Math.max(brickCapacityMin, Math.floor(share / MiB) * MiB);
 }

@@ -2,6 +2,7 @@ import { lstatSync, statfsSync, statSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { join, resolve } from "node:path";
 import { logFolder } from "../../../brick/log/segment-files.ts";
+import { spaceOf } from "../../../brick/platform/linux/file-system-space.ts";
 import { parseAddress, withHostFor } from "../../../brick/rpc/address.ts";
 import { listenHost, loopbackAddressOf } from "../../../brick/rpc/listen-host-io.ts";
 import { probePort } from "../../../control/api/blocked-ports-io.ts";
@@ -81,7 +82,6 @@ export async function examineBricks(folders: readonly string[]): Promise<Finding
 
 function capacityFacts(folder: string, identity: BrickIdentity): CapacityFacts {
   const log = join(folder, storeFolderName, logFolder);
-  const { bavail, bsize } = statfsSync(folder);
   // A running brick may delete a file meanwhile.
   const sizeOf = (name: string) => lstatSync(join(log, name), { throwIfNoEntry: false })?.size ?? 0;
   return {
@@ -90,7 +90,7 @@ function capacityFacts(folder: string, identity: BrickIdentity): CapacityFacts {
     nextBytes: withGrownDisk(folder, identity).capacityBytes,
     logBytes: namesAt(log).reduce((sum, name) => sum + sizeOf(name), 0),
     device: statSync(folder).dev,
-    freeBytes: bavail * bsize,
+    freeBytes: spaceOf(statfsSync(folder)).freeBytes,
   };
 }
 

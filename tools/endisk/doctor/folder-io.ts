@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { join } from "node:path";
 import { errorCodeOf } from "../../../brick/platform/linux/error-code-io.ts";
+import { spaceOf } from "../../../brick/platform/linux/file-system-space.ts";
 import { disksUnder, nearestExisting, realPathOf } from "../../linux/disks-io.ts";
 import { mountOf, mountsIn } from "../../linux/mounts.ts";
 import { textAt } from "../../linux/optional-files-io.ts";
@@ -18,8 +19,8 @@ export function folderFacts(folder: string): FolderFacts {
   // The write comes first, because it triggers an automount.
   const sync = timeSync(existing);
   const mount = mountOf(path, mountsIn(textAt("/proc/self/mountinfo")));
-  const { bavail, bsize } = "ms" in sync ? fs.statfsSync(existing) : { bavail: 0, bsize: 0 };
-  return { path, mount, disks: disksUnder(path), freeBytes: bavail * bsize, sync };
+  const freeBytes = "ms" in sync ? spaceOf(fs.statfsSync(existing)).freeBytes : 0;
+  return { path, mount, disks: disksUnder(path), freeBytes, sync };
 }
 
 /** Overwrites one block again and again, as a brick overwrites its preallocated log. */

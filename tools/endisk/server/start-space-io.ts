@@ -12,6 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { spaceAboveFloorShare } from "../../../brick/log/segment-preparation.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { errorCodeOf } from "../../../brick/platform/linux/error-code-io.ts";
+import { spaceOf } from "../../../brick/platform/linux/file-system-space.ts";
 import { openPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import type { Log } from "../../../brick/platform/log-levels.ts";
 import type { NoSpaceError } from "../../../brick/platform/platform.ts";
@@ -66,8 +67,7 @@ function freeBytesOf(folder: string): number {
   for (let at = resolve(folder); ; at = dirname(at)) {
     const isThere = statSync(at, { throwIfNoEntry: false }) !== undefined;
     if (!isThere && at !== dirname(at)) continue;
-    const { bavail, bsize } = statfsSync(at);
-    return bavail * bsize;
+    return spaceOf(statfsSync(at)).freeBytes;
   }
 }
 

@@ -3,6 +3,7 @@ import type { FileHandle } from "node:fs/promises";
 import { basename, dirname, resolve } from "node:path";
 import { layoutBytes, layoutFaults, layoutOf } from "../../../brick/logical-unit/disk-layout.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
+import { spaceOf } from "../../../brick/platform/linux/file-system-space.ts";
 import { refusePlantedLinks } from "../../../brick/platform/linux/foreign-names-io.ts";
 import { secretFileName } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
@@ -104,10 +105,10 @@ export async function writeDisk(deps: Deps, disk: OutgoingDisk, to: Destination)
 
 /** Throws a CommandError with both figures if the folder's file system lacks the space. */
 export function requireFreeSpace(folder: string, neededBytes: number, advice: string): void {
-  const { bavail, bfree, blocks, bsize } = fs.statfsSync(folder);
-  const freeBytes = bsize * (process.getuid?.() === 0 ? bfree : bavail);
+  const space = spaceOf(fs.statfsSync(folder));
+  const freeBytes = process.getuid?.() === 0 ? space.freeForRootBytes : space.freeBytes;
   // Some file systems in user space report no size at all.
-  if (neededBytes <= freeBytes || blocks === 0) return;
+  if (neededBytes <= freeBytes || space.sizeBytes === 0) return;
   const message = `the image needs ${sizeText(neededBytes)} of space, and ${resolve(folder)} has ${sizeText(freeBytes)} free: ${advice}`;
   throw new CommandError(exitCode.conflict, message);
 }
