@@ -33,6 +33,7 @@ const levelOf = {
   spareForWrites: 2,
   rebalancingForRepair: 2,
   extraUndoSnapshots: 2,
+  batches: 2,
 } as const;
 
 export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {
@@ -45,6 +46,7 @@ export const ownLevels: FeatureLevels = {
   newest: 2,
   messages: new Map(),
   commands: new Map([
+    ["batch", levelOf.batches],
     ["skipShards", levelOf.skippedShards],
     ["fenceSiteBricks", levelOf.siteFencing],
     ["noteFallback", levelOf.fallback],

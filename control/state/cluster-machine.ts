@@ -7,6 +7,7 @@ import { accountCommands } from "./accounts/account-commands.ts";
 import { maker } from "./accounts/account-schema.ts";
 import { backupCommands } from "./backups/backup-commands.ts";
 import { restoreCommands } from "./backups/restore-commands.ts";
+import { applySteps, stepsSchema } from "./batch.ts";
 import { brickCommands, newBrick } from "./bricks/brick-commands.ts";
 import { brickFacts } from "./bricks/brick-schema.ts";
 import { conditionCommands, withBypasses } from "./bricks/condition-commands.ts";
@@ -24,6 +25,7 @@ import {
   type InScope,
   id128,
   leaderCommand,
+  plainCommand,
 } from "./command-row.ts";
 import { accessCommands } from "./hosts/access-commands.ts";
 import {
@@ -142,8 +144,7 @@ const clusterCommands = {
 };
 type CommandOf<Type> = CommandIn<typeof clusterCommands, Type>;
 
-/** Every command, by type. See command-row.ts. */
-export const commandTable = {
+const singleCommands = {
   ...accessCommands,
   ...accountCommands,
   ...attachCommands,
@@ -184,11 +185,19 @@ export const commandTable = {
   ...volumeCommands,
 };
 
-type Command = CommandIn<typeof commandTable>;
+type Command = CommandIn<typeof singleCommands>;
+
+/** Every command, by type. See command-row.ts. */
+export const commandTable = {
+  ...singleCommands,
+  /** Applies several commands completely or not at all. */
+  batch: plainCommand(applySteps, { steps: stepsSchema<Command>(singleCommands) }),
+};
+
 type Apply<Given> = (state: ClusterState, command: Given) => Applied;
 
 /** This type makes the compiler check each row's function against the row's fields. */
-const rows: { [Given in Command as Given["type"]]: { apply: Apply<Given> } } = commandTable;
+const rows: { [Given in Command as Given["type"]]: { apply: Apply<Given> } } = singleCommands;
 
 /**
  * Applies one command. It is deterministic, so every brick gets the same state and result. A
@@ -196,12 +205,13 @@ const rows: { [Given in Command as Given["type"]]: { apply: Apply<Given> } } = c
  */
 export function apply(
   state: ClusterState,
-  command: Command & InScope,
+  command: CommandIn<typeof commandTable> & InScope,
 ): { state: ClusterState; result: CommandResult } {
   if (state.version === 0 && command.type !== "initCluster") {
     const message = `cannot ${command.type}: the cluster is not initialised; run init first`;
     return refuse(state, "not_initialised", message);
   }
+  if (command.type === "batch") return applySteps(state, command, apply);
   const { scope } = command;
   const applied =
     scope === undefined ? applyRow(state, command) : applyScoped(state, command, scope, applyRow);

@@ -92,8 +92,9 @@ export function decodeEnvelope(bytes: Buffer): EnvelopeDecode {
     return newer(`command version ${version}; this brick knows up to ${envelopeVersion}`);
   }
   const kind = isObject(json.command) ? json.command.type : undefined;
-  if (typeof kind === "string" && !Object.hasOwn(commandTable, kind)) {
-    return newer(`command "${kind}" is not known to this brick; upgrade it`);
+  const newType = typesIn(json.command).find((type) => !Object.hasOwn(commandTable, type));
+  if (newType !== undefined) {
+    return newer(`command "${newType}" is not known to this brick; upgrade it`);
   }
   const checked = envelope.safeParse(json);
   if (!checked.success) {
@@ -111,6 +112,14 @@ export function decodeEnvelope(bytes: Buffer): EnvelopeDecode {
   }
   const { version: _version, ...rest } = checked.data;
   return { ok: true, envelope: rest };
+}
+
+/** The type of a command that is not validated yet, and those of its steps if it is a batch. */
+function typesIn(given: unknown): string[] {
+  const steps = isObject(given) && given.type === "batch" ? given.steps : [];
+  return [given, ...(Array.isArray(steps) ? steps : [])].flatMap((one) =>
+    isObject(one) && typeof one.type === "string" ? one.type : [],
+  );
 }
 
 /** The name of a field, at any depth, that parsing has dropped from `given`; or null. */

@@ -12,8 +12,10 @@ import { durationText } from "../../brick/metrics/duration-text.ts";
 import { exactSizeText } from "../../brick/metrics/size-text.ts";
 import { accountEvents } from "./accounts/event-rules-accounts.ts";
 import { backupEvents } from "./backups/event-rules-backups.ts";
+import { applySteps } from "./batch.ts";
 import { brickEvents } from "./bricks/event-rules-bricks.ts";
 import { secretEvents } from "./bricks/event-rules-secret.ts";
+import { apply } from "./cluster-machine.ts";
 import type { Command, CommandOf } from "./commands.ts";
 import { bricksText, counted, limitsText, protectionName } from "./counted-text.ts";
 import type { EventKind } from "./event-kinds.ts";
@@ -40,6 +42,7 @@ export function eventsOf(
   command: Command,
 ): EventDraft[] {
   if (before === after) return [];
+  if (command.type === "batch") return batchEvents(before, after, command);
   return [
     ...forceEvents(before, command),
     ...brickEvents(before, after, command),
@@ -67,6 +70,14 @@ export function eventsOf(
     ...unitEvents(before, after, command),
     ...eraseEvents(before, after, command),
   ];
+}
+
+/** The events of the steps. A safeguard that one step ends and another replaces is not lost. */
+function batchEvents(before: ClusterState, after: ClusterState, batch: CommandOf<"batch">) {
+  const ofSteps = applySteps(before, batch, apply)
+    .changes.flatMap((change) => eventsOf(change.before, change.after, change.step))
+    .filter(({ kind }) => kind !== "protection_ended");
+  return [...ofSteps, ...safeguardEvents(before, after)];
 }
 
 /** The event for a new Raft leader. `before` is the previous leader, or 0 if none was known. */

@@ -20,6 +20,7 @@ import type { Volume } from "../resources/cluster-resources.ts";
 import { secretInForce } from "../secret-seal.ts";
 import type { Attempts } from "./attempts.ts";
 import type { ClusterWatch } from "./cluster-watch.ts";
+import { asOneChange, type Step } from "./one-change.ts";
 import { stateAt } from "./project-view.ts";
 import { Refusal, refresh, refusalOf } from "./refusal.ts";
 import { type AllStats, type Reports, volumeViews } from "./views.ts";
@@ -134,6 +135,14 @@ export class Admin {
     const result = await this.node.control.submit(this.scoped(command), by);
     if (!result.ok && result.fault.code !== "no_change") throw refusalOf(result.fault);
     this.#isBehind = true;
+  }
+
+  /** Commits several commands as one change, which takes effect completely or not at all. */
+  async submitAll(steps: readonly Step[]): Promise<void> {
+    if (steps.length > 1) await this.fresh();
+    for (const command of asOneChange(this.node.control.state(), steps, this.project)) {
+      await this.submit(command);
+    }
   }
 
   /** Commits a change, waits until this brick has applied it, and returns an empty reply. */

@@ -13,10 +13,10 @@ type CommandOf<Type> = CommandIn<typeof levelCommands, Type>;
 /** Returns why the cluster's feature level is too low for the command, or null if it is not. */
 export function levelTooLow(
   { level }: ClusterState,
-  { type }: { readonly type: string },
+  { type, steps = [] }: { readonly type: string; readonly steps?: readonly { type: string }[] },
   commands: FeatureLevels["commands"],
 ): string | null {
-  const needed = commands.get(type) ?? 1;
+  const needed = Math.max(...[{ type }, ...steps].map((one) => commands.get(one.type) ?? 1));
   if (needed <= level) return null;
   return `${type} needs feature level ${needed}, and the cluster is at ${level}: upgrade every brick first`;
 }

@@ -510,6 +510,15 @@ const examples: Examples = {
     { type: "noteSharedName", initiator: host, oldAddress: "10.0.0.8", newAddress: "10.0.0.9" },
   ],
   setDiscoveryChap: [{ type: "setDiscoveryChap", chap: { ...chap, user: "all" } }],
+  batch: [
+    {
+      type: "batch",
+      steps: [
+        { type: "labelVolume", name: exampleVolume.name, set: { tier: "gold" }, remove: [] },
+        { type: "setSchedule", uuids: [exampleVolume.uuid], keep: { daily: 2 } },
+      ],
+    },
+  ],
   raiseLevel: [{ type: "raiseLevel", expect: 1 }],
   setVoter: [{ type: "setVoter", number: 2, voter: true }],
 };
