@@ -85,6 +85,9 @@ export const good: ScsiResult = {
   dataBytes: 0,
 };
 
+/** BUSY for a volume that is unavailable. The transport may retry the command instead. */
+export const tryAgain = withStatus(scsiStatus.busy);
+
 export function refused(condition: Sense): ScsiResult {
   return { status: scsiStatus.checkCondition, sense: condition, data: nothing, dataBytes: 0 };
 }
@@ -110,9 +113,8 @@ export function dataResult(
 /** Maps a volume fault to a SCSI status and sense data. */
 export function faultResult(fault: VolumeFault): ScsiResult {
   switch (fault.code) {
-    // Initiators retry a command that ended with BUSY.
     case "unavailable":
-      return withStatus(scsiStatus.busy);
+      return tryAgain;
     case "no_space":
       return refused(sense.spaceAllocationFailed);
     case "out_of_range":

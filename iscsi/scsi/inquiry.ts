@@ -39,7 +39,7 @@ function standardData(peripheral: number): Buffer {
   out[2] = 0x06; // SPC-4, the newest version that common initiators know
   out[3] = 0x12; // HISUP, response data format 2
   out[4] = out.length - 5;
-  out[5] = 0x30 | 0x08; // TPGS implicit and explicit, 3PC
+  out[5] = 0x10 | 0x08; // TPGS implicit, 3PC
   out[7] = 0x02; // CMDQUE
   out.write(vendor, 8, "latin1");
   out.write(product, 16, "latin1");

@@ -143,6 +143,20 @@ test("REPORT TARGET PORT GROUPS lists one group for each brick", async () => {
   assert.equal(fieldPointer(await first.read(hex("a3 4a 00000000 00000100 00 00"), 256)), "c1.7");
 });
 
+test("the reports of a host's paths never name more than 32 port groups", async () => {
+  const { first, volume } = await attachTwo();
+  const groupsAmong = async (bricks: number) => {
+    volume.portsNow = Array.from({ length: bricks }, (_, at) => {
+      return { targetPort: at + 1, state: at === 0 ? "optimized" : "nonOptimized" };
+    });
+    expectSense(await first.read(ready, 0), "6/2a/06");
+    const { data } = await first.read(hex("a3 0a 00000000 00001000 00 00"), 4096);
+    return Array.from({ length: data.readUInt32BE(0) / 12 }, (_, at) => data[7 + 12 * at]);
+  };
+  assert.equal((await groupsAmong(32)).length, 32);
+  assert.deepEqual(await groupsAmong(33), [7], "only the portal's own group");
+});
+
 test("SET TARGET PORT GROUPS changes the serving brick and notifies other initiators", async () => {
   const { first, second, volume } = await attachTwo();
   volume.portsNow = threePorts.slice(0, 2);

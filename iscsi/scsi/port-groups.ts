@@ -1,5 +1,5 @@
 import type { VolumePort } from "../../brick/volume/volume.ts";
-import { portGroupListBytesMax, portTransitionSeconds } from "../wire/limits.ts";
+import { portGroupListBytesMax, portGroupsMax, portTransitionSeconds } from "../wire/limits.ts";
 import {
   faultResult,
   good,
@@ -21,6 +21,10 @@ import {
 /**
  * Asymmetric logical unit access (SPC-4 §5.16, §6.37, §6.43). Each brick is a target port group of
  * one port, both with the brick's number. The brick that serves the volume is active/optimized.
+ *
+ * INQUIRY offers only implicit ALUA. Offered explicit ALUA, Windows and Linux would pull a volume
+ * to whichever path they activate. SET TARGET PORT GROUPS still works, for an operator's tools and
+ * for hosts that remember another INQUIRY.
  */
 
 const accessState = { optimized: 0x0, nonOptimized: 0x1, unavailable: 0x3 } as const;
@@ -33,7 +37,7 @@ const format = { lengthOnly: 0, extended: 1 } as const;
 export function reportPortGroups({ cdb, unit }: ScsiCommand): ScsiResult {
   const wanted = cdb[1]! >>> 5;
   if (wanted > format.extended) return refused(invalidFieldInCdb(1, 7));
-  const groups = unit.volume.ports().map(portGroup);
+  const groups = reportedPorts(unit).map(portGroup);
   const extended = wanted === format.extended;
   const head = Buffer.alloc(extended ? 8 : 4);
   if (extended) {
@@ -43,6 +47,16 @@ export function reportPortGroups({ cdb, unit }: ScsiCommand): ScsiResult {
   const out = Buffer.concat([head, ...groups]);
   out.writeUInt32BE(out.length - 4, 0);
   return parameterData(out, cdb.readUInt32BE(6));
+}
+
+/**
+ * Windows joins the reports of all its paths. So in a large cluster each portal reports only its
+ * own group, and a host learns of no more groups than it has paths.
+ */
+function reportedPorts({ volume, portalGroupTag }: LogicalUnit): readonly VolumePort[] {
+  const ports = volume.ports();
+  if (ports.length <= portGroupsMax) return ports;
+  return ports.filter(({ targetPort }) => targetPort === portalGroupTag);
 }
 
 /** Encodes the descriptor of a target port group, with its ALUA state and its single port. */

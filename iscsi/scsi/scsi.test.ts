@@ -72,7 +72,7 @@ test("INQUIRY returns the standard data and every supported VPD page", async () 
   const standard = (await initiator.read(hex("12 00 00 0060 00"), 96)).data;
   assert.equal(standard.length, 96);
   assert.equal(standard[0], 0);
-  assert.equal(standard[5], 0x38, "TPGS 11b, 3PC");
+  assert.equal(standard[5], 0x18, "TPGS 01b, 3PC");
   assert.equal(standard.toString("latin1", 8, 36), "ENDISK  END DISK        0001");
   const page = async (code: number) => {
     const cdb = hex("12 01 00 00ff 00");
@@ -161,6 +161,7 @@ const faults: [VolumeFault, number, string][] = [
 for (const [fault, status, expected] of faults) {
   test(`the volume fault ${fault.code} maps to its SCSI status and sense data`, async () => {
     const { initiator, volume } = await attach();
+    await initiator.askPortGroups();
     volume.fault = fault;
     for (const outcome of [
       await initiator.read(hex("28 00 00000000 00 0001 00"), 512),

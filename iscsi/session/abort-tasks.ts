@@ -46,6 +46,7 @@ export function answerTasksAborted(tasks: readonly ScsiTask[], settled: () => vo
     if (task.state === "running") continue;
     task.earlyStatus = scsiStatus.taskAborted;
     sessions.add(task.session);
+    if (task.state === "deferred") task.state = "receiving";
     if (task.state === "receiving") advanceTask(task);
   }
   for (const session of sessions) if (!session.ended) session.connection.wake();

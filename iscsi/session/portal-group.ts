@@ -261,6 +261,7 @@ function newSession(
     admittedBytes: 0,
     orderedAdmitted: false,
     lastTransferTag: 0,
+    isPingDue: false,
     text: null,
     loggingOut: false,
     leaving: false,

@@ -16,6 +16,7 @@ import { decodeLun } from "../wire/lun.ts";
 import { dataOut, scsiCommand } from "../wire/pdu.ts";
 import type { Pdu } from "../wire/pdu-stream.ts";
 import { serialAdd } from "../wire/serial32.ts";
+import { deferredBefore, deferTask, getsBusy, mayDefer } from "./deferred-tasks.ts";
 import { ResultSender } from "./result-sender.ts";
 import { type Connection, type ScsiTask, type Session, taskAttribute } from "./session-state.ts";
 import { acceptDataOut, acceptImmediateData, hasAllData, sendR2ts } from "./transfer.ts";
@@ -72,6 +73,7 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
     r2tSn: 0,
     r2tOffset: 0,
     state: "held",
+    deferredAtTag: 0,
     aborted: false,
     cleared: false,
     earlyStatus: null,
@@ -140,7 +142,8 @@ function nextToAdmit(session: Session): ScsiTask | null {
     if (passedLuns?.has(task.lun)) continue;
     if (session.admittedBytes + task.costBytes > sessionDataBytesMax) return null;
     if (fitsInShare(task)) return task;
-    if (session.portalGroup.clock.nowMs() - task.receivedMs > memoryWaitMsMax) {
+    const waitedMs = session.portalGroup.clock.nowMs() - task.receivedMs;
+    if (waitedMs > memoryWaitMsMax && getsBusy(session)) {
       task.earlyStatus ??= scsiStatus.busy;
       return task;
     }
@@ -165,7 +168,7 @@ function fitsInShare({ session, lun, costBytes }: ScsiTask): boolean {
 }
 
 function isAdmitted({ state }: ScsiTask): boolean {
-  return state === "receiving" || state === "running";
+  return state === "receiving" || state === "running" || state === "deferred";
 }
 
 /**
@@ -174,7 +177,7 @@ function isAdmitted({ state }: ScsiTask): boolean {
  */
 export function receiveDataOut(session: Session, pdu: Pdu, isDamaged = false): void {
   const task = session.tasks.get(dataOut.fields.initiatorTaskTag.get(pdu.bhs));
-  if (task === undefined || task.state === "running") return;
+  if (task === undefined || task.state === "running" || task.state === "deferred") return;
   if (isDamaged) task.damaged = true;
   task.failure ??= acceptDataOut(task, pdu);
   if (task.state === "receiving") advanceTask(task);
@@ -203,10 +206,28 @@ export function advanceTask(task: ScsiTask): void {
     task.attribute !== taskAttribute.ordered || task.session.admittedTasks === 1,
     "an ORDERED command runs alone",
   );
-  recordReceiveTime(task);
+  if (task.volumeTask === null) recordReceiveTime(task);
+  // The volume releases the data's memory also when it fails, and a deferred task needs the data.
+  const memory = task.dataOutMemory;
+  memory?.hold();
+  const end = (result: ScsiResult) => {
+    if (mayDefer(task, result)) deferTask(task);
+    else finishTask(task, result);
+    memory?.release();
+  };
   const outcome = task.failure === null ? runTask(task) : refused(task.failure);
-  if (outcome instanceof Promise) void outcome.then((result) => finishTask(task, result));
-  else finishTask(task, outcome);
+  if (outcome instanceof Promise) void outcome.then(end);
+  else end(outcome);
+}
+
+/** Runs deferred tasks again, with all checks of a new command, as the host has answered a ping. */
+export function retryTasks(session: Session, pingTag: number): void {
+  for (const task of deferredBefore(session, pingTag)) {
+    // The retry of an earlier task may have aborted this one.
+    if (task.state !== "deferred") continue;
+    task.state = "receiving";
+    advanceTask(task);
+  }
 }
 
 function runTask(task: ScsiTask): ScsiResult | Promise<ScsiResult> {

@@ -348,7 +348,7 @@ test("a cold reset of a shared target spares the hosts that share no volume with
   );
 });
 
-test("commands that wait for memory delay no other LUN, and get BUSY in time", async (t) => {
+test("commands that wait for memory delay no other LUN, and only multipath gets BUSY", async (t) => {
   const { portalGroup, volumes } = twoDisks();
   portalGroup.freeDataBytes = 0;
   const initiator = login(portalGroup);
@@ -363,7 +363,11 @@ test("commands that wait for memory delay no other LUN, and get BUSY in time", a
   const laterMs = portalGroup.clock.nowMs() + memoryWaitMsMax + 1;
   t.mock.method(portalGroup.clock, "nowMs", () => laterMs);
   read(lun3, 512);
-  assert.equal((await initiator.outcome()).status, scsiStatus.busy);
+  assert.deepEqual(initiator.takeAnswers(), []);
+  initiator.command(Buffer.from("a30a00000000000000000000", "hex"), flat300);
+  await settled();
+  const statuses = initiator.takeAnswers().map(({ values }) => values.status);
+  assert.deepEqual(statuses, [scsiStatus.good, scsiStatus.busy]);
   assert.deepEqual(
     stuck.mock.calls.slice(2).map((call) => call.arguments[1]),
     [4096, 512],

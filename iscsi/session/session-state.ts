@@ -174,6 +174,8 @@ export interface Session {
   admittedBytes: number;
   orderedAdmitted: boolean;
   lastTransferTag: number;
+  /** True while a timer runs that will send the ping for deferred tasks. */
+  isPingDue: boolean;
   text: TextExchange | null;
   /** A Logout Request is being answered: all other PDUs are ignored. */
   loggingOut: boolean;
@@ -192,7 +194,7 @@ export interface R2t {
 
 /**
  *     held ──CmdSN──▶ waiting ──admitted──▶ receiving ──data──▶ running ──▶ ended
- *       └─▶ fenced ──▶─┘
+ *       └─▶ fenced ──▶─┘                        └─◀─ deferred ◀─┘
  */
 export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTask"> {
   readonly session: Session;
@@ -231,7 +233,9 @@ export interface ScsiTask extends Omit<ScsiCommand, "unit" | "nexus" | "volumeTa
   r2ts: R2t[];
   r2tSn: number;
   r2tOffset: number;
-  state: "held" | "fenced" | "waiting" | "receiving" | "running" | "ended";
+  state: "held" | "fenced" | "waiting" | "receiving" | "running" | "deferred" | "ended";
+  /** The session's latest transfer tag when the task was deferred. */
+  deferredAtTag: number;
   /** True if the task was aborted and gets no response. */
   aborted: boolean;
   /** Aborted by another initiator with TAS off: answered only if it completes anyway. */

@@ -20,7 +20,7 @@ import { abortTasks } from "./abort-tasks.ts";
 import { releaseHeld } from "./command-order.ts";
 import { rejectReason, sendReject, sequenceNumbers } from "./outgoing-pdus.ts";
 import { coldReset, endSession } from "./portal-group.ts";
-import { makeTask, queueTask, receiveDataOut } from "./scsi-task.ts";
+import { makeTask, queueTask, receiveDataOut, retryTasks } from "./scsi-task.ts";
 import { type Session, taskAttribute } from "./session-state.ts";
 import { manageTasks } from "./task-management.ts";
 import { receiveText } from "./text-exchange.ts";
@@ -163,7 +163,11 @@ function receiveNopOut(session: Session, pdu: Pdu): void {
     return;
   }
   // A NOP-Out without a task tag answers our ping. Its arrival has already reset the idle timer.
-  if (tag === noTag) return;
+  if (tag === noTag) {
+    const pingTag = fields.targetTransferTag.get(pdu.bhs);
+    if (pingTag !== noTag) retryTasks(session, pingTag);
+    return;
+  }
   const dataLength = Math.min(pdu.dataLength, session.parameters.initiatorDataBytesMax);
   const values = {
     initiatorTaskTag: tag,

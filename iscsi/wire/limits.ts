@@ -83,8 +83,10 @@ export const heldDataBytesMax = 8 * KiB;
 export const sessionDataBytesMax = 64 * MiB;
 /** What a session's commands for one LUN may take, however much of the portal's others hold. */
 export const lunDataBytesMin = 2 * MiB;
-/** A command that has found no memory for this long gets BUSY, before its host times out. */
+/** A multipath host's command that has found no memory for this long gets BUSY. */
 export const memoryWaitMsMax = 10_000;
+/** The pause before the portal retries commands whose volume was unavailable. */
+export const deferPauseMs = 100;
 /** Receive buffer of a busy connection. Large data segments get their own memory instead. */
 export const receiveSlabBytes = 64 * KiB;
 /** The receive buffer size for a connection that got fewer bytes than this in the last second. */
@@ -121,6 +123,8 @@ export const copyListBytesMax = copyTargetsMax * 32 + copySegmentsMax * 28;
 export const copiesPerSessionMax = 16;
 /** The longest parameter list of SET TARGET PORT GROUPS, which needs four bytes per brick. */
 export const portGroupListBytesMax = 8 * KiB;
+/** The most target port groups in a report. Windows does not claim a disk that has more. */
+export const portGroupsMax = 32;
 /** How long an initiator should wait for a change of access state to finish. */
 export const portTransitionSeconds = 30;
 /** Commands that access more data than they transfer, such as VERIFY, use steps of this size. */

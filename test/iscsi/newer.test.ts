@@ -131,8 +131,8 @@ test("REPORT TARGET PORT GROUPS agrees with VPD 83 and the other portal", async 
     assert.deepEqual([group, port], [number, number]);
     const inquiry = Buffer.from("120000006000", "hex");
     const standard = await session.command({ cdb: inquiry, readBytes: 96 });
-    // INQUIRY's TPGS field reports both implicit and explicit ALUA.
-    assert.equal(standard.data[5]! & 0x30, 0x30);
+    // INQUIRY's TPGS field reports only implicit ALUA.
+    assert.equal(standard.data[5]! & 0x30, 0x10);
   }
 });
 
