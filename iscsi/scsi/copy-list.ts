@@ -55,9 +55,34 @@ export function decodeCopyList(bytes: Buffer): DecodedCopyList {
   if (!Array.isArray(targets)) return wrong(targets);
   const segments = decodeSegments(bytes, segmentsStart, segmentsStart + segmentsBytes);
   if (!Array.isArray(segments)) return wrong(segments);
+  const overwriting = segments.findIndex((segment, index) =>
+    segments.slice(0, index + 1).some((earlier) => overwritesSource(targets, segment, earlier)),
+  );
+  if (overwriting >= 0) {
+    return wrong(invalidFieldInParameters(segmentsStart + overwriting * segmentBytes + 20));
+  }
   const keeps =
     usage === listIdUsage.none ? null : usage === listIdUsage.discard ? "nothing" : "status";
   return { ok: true, list: { listId: bytes[0]!, keeps, targets, segments } };
+}
+
+/**
+ * A copy may stop halfway and be retried, so it must leave the blocks that it has read as they
+ * were. Initiators read and write the data themselves if a copy is refused.
+ */
+function overwritesSource(
+  targets: readonly CopyTarget[],
+  writing: CopySegment,
+  reading: CopySegment,
+): boolean {
+  const [to, from] = [targets[writing.destination]?.naa, targets[reading.source]?.naa];
+  if (!to || !from?.equals(to)) return false;
+  const { destinationLba } = writing;
+  const { sourceLba } = reading;
+  // A segment that copies blocks onto themselves changes nothing.
+  if (writing === reading && destinationLba === sourceLba) return false;
+  const endLba = Math.min(destinationLba + writing.blocks, sourceLba + reading.blocks);
+  return Math.max(destinationLba, sourceLba) < endLba;
 }
 
 function wrong(condition: Sense): DecodedCopyList {

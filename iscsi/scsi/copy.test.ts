@@ -131,7 +131,7 @@ test("a segment that cannot be copied aborts the copy, and the sense data give i
   const good = segment(0, 0, 1, 0, 9);
   const cases: [Buffer[], Buffer, string][] = [
     [both, segment(0, 2, 1, 0, 0), "a/0d/02"],
-    [both, segment(0, 0, 2, blocks - 1, 0), "a/00/00"],
+    [both, segment(0, 0, 2, blocks - 1, 20), "a/00/00"],
     [both, segment(0, 1, 2, 0, blocks - 1), "a/00/00"],
     [[identification(uuids[0], 0x20)], segment(0, 0, 1, 0, 5), "a/0d/02"],
     [[identification("00".repeat(16))], segment(0, 0, 1, 0, 5), "a/0d/02"],
@@ -150,6 +150,29 @@ test("a segment that cannot be copied aborts the copy, and the sense data give i
   });
   expectSense(await copy(initiator, list(both, [segment(0, 1, 1, 0, 0)])), "a/0d/01");
   expectSense(await copy(initiator, list(both, [segment(1, 0, 1, 0, 0)])), "a/0d/01");
+});
+
+test("a copy that overwrites blocks it has read is refused before it copies anything", async (t) => {
+  const { initiator, disk } = await attachBoth();
+  const copyFrom = t.mock.method(disk, "copyFrom");
+  // The first two descriptors name the same unit.
+  const targets = [uuids[0], uuids[0], uuids[1]].map((uuid) => identification(uuid));
+  const unsafe: [Buffer[], string][] = [
+    [[segment(0, 0, 8, 0, 7)], "p132"],
+    [[segment(0, 1, 8, 7, 0)], "p132"],
+    [[segment(0, 0, 8, 0, 100), segment(2, 1, 1, 0, 7)], "p160"],
+  ];
+  for (const [segments, pointer] of unsafe) {
+    assert.equal(fieldPointer(await copy(initiator, list(targets, segments))), pointer);
+  }
+  assert.equal(copyFrom.mock.callCount(), 0);
+  const repeatable = [
+    [segment(0, 0, 8, 0, 8)],
+    [segment(0, 2, 8, 0, 1)],
+    [segment(0, 1, 8, 4, 4)],
+    [segment(0, 0, 8, 0, 100), segment(0, 0, 8, 100, 200)],
+  ];
+  for (const segments of repeatable) expectGood(await copy(initiator, list(targets, segments)));
 });
 
 test("malformed copy lists are refused", async () => {

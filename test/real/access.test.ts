@@ -123,7 +123,7 @@ test("in the target that all hosts share, each host sees only its own LUNs", asy
   const portal = `iscsi://user%${secrets.other}@${cluster.portal(1)}`;
   const { output } = await runTool("iscsi-ls", ["-i", other, portal]);
   assert.match(output, new RegExp(`Target:${status.commonTarget} `));
-  assert.match(output, new RegExp(`Target:${targetOf("disk1")} `));
+  assert.doesNotMatch(output, new RegExp(targetOf("disk1")));
   assert.doesNotMatch(output, new RegExp(targetOf("disk0")));
 });
 

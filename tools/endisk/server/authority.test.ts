@@ -55,12 +55,11 @@ function setUp(loopback: boolean) {
   return { cluster, authority, logged, common };
 }
 
-test("an initiator discovers the targets it may use, including the multi-volume target", () => {
+test("an initiator discovers each volume that it may use under one LUN number", () => {
   const { authority, common } = setUp(false);
-  assert.deepEqual(authority.targets(prover), [
-    { name: common, luns: new Map([[4, "disk"]]) },
-    { name: target("disk"), luns: new Map([[0, "disk"]]) },
-  ]);
+  assert.deepEqual(authority.targets(prover), [{ name: common, luns: new Map([[4, "disk"]]) }]);
+  const own = { name: target("disk"), luns: new Map([[0, "disk"]]) };
+  assert.deepEqual(authority.target(prover, own.name), own, "a host that knows it still gets in");
   assert.deepEqual(authority.targets(prover.toUpperCase()), authority.targets(prover));
   assert.deepEqual(authority.targets(stranger), []);
   const atLoopback = setUp(true).authority;

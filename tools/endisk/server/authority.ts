@@ -109,6 +109,8 @@ export class ClusterAuthority implements Authority {
       .filter((volume) => accessRule(state, volume, login) !== "refused")
       // A grant with its own secret may be that of another project, for a host of the same name.
       .filter((volume) => volume.access[login.initiator]?.secret === undefined)
+      // ESXi logs in to all that it discovers, and needs one LUN number for all paths of a disk.
+      .filter((volume) => (volume.access[login.initiator]?.lun ?? null) === null)
       .map(volumeView);
     const common = commonView(state, login);
     if (common.luns.size > 0) views.push(common);
