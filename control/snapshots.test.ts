@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { BackedUpRecord } from "../brick/cluster/records/backups.ts";
+import { type BackedUpRecord, backupPrefix } from "../brick/cluster/records/backups.ts";
+import { verdict } from "../brick/cluster/space/verdict.ts";
 import { SimWorld } from "../test/sim/platform/sim-platform.ts";
 import { SnapshotKeeper, snapshotNotTaken } from "./snapshots.ts";
 import { noHealth } from "./state/bricks/brick-commands.ts";
 import { red, SnapshotScene } from "./state/testing/snapshot-scene.ts";
-import { backupPrefix } from "./state/values.ts";
 
 const noPressure = {
   reserveBytes: 0,
@@ -43,10 +43,11 @@ class KeeperScene extends SnapshotScene {
     this.state = { ...this.state, snapshots, backedUp };
   }
 
-  report(usedBytes: number, { counting = false, full = false } = {}): void {
+  report(usedBytes: number, { counting = false, full = false, reclaiming = false } = {}): void {
     const space = { capacityBytes: 1000, usedBytes, full, health: noHealth };
     for (const number of [1, 2, 3]) {
-      this.ok({ type: "brickSpace", number, ...space, pressure: { ...noPressure, counting } });
+      const pressure = { ...noPressure, counting, reclaiming };
+      this.ok({ type: "brickSpace", number, ...space, pressure });
     }
   }
 
@@ -62,24 +63,27 @@ class KeeperScene extends SnapshotScene {
 
 test("low space costs no backup its snapshot until the bricks have counted their garbage", () => {
   const cluster = new KeeperScene();
-  cluster.report(960, { counting: true });
+  cluster.report(990, { counting: true, full: true, reclaiming: true });
   assert.equal(cluster.isGivenUpWithin(60), false);
-  cluster.report(960);
+  cluster.report(990, { full: true, reclaiming: true });
   assert.equal(cluster.isGivenUpWithin(3), false, "the reports of space may still lag");
   assert.equal(cluster.isGivenUpWithin(1), true);
 });
 
-test("a backup keeps its snapshot on bricks that background work has filled", () => {
+test("a backup keeps its snapshot for as long as writes fit", () => {
   const cluster = new KeeperScene();
-  cluster.report(925);
+  cluster.report(980);
   assert.equal(cluster.isGivenUpWithin(60), false);
 });
 
 test("full bricks cost a backup its snapshot at once, and a journal no recovery point", () => {
   const cluster = new KeeperScene();
   const { journals } = cluster.state;
+  const write = () => verdict(cluster.state, cluster.state.volumes.red!).is;
   cluster.report(990, { counting: true, full: true });
+  assert.equal(write(), "wait");
   assert.equal(cluster.isGivenUpWithin(1), true);
+  assert.equal(write(), "wait", "until the space is free");
   cluster.isGivenUpWithin(60);
   assert.deepEqual(cluster.state.journals, journals);
 });

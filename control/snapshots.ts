@@ -7,11 +7,7 @@ import {
   backupSnapshotsDue,
   backupSnapshotsGivenUp,
 } from "./planning/backup-planner.ts";
-import {
-  isTrimDue,
-  journalsShortenedForQuotas,
-  recoveryPointsDue,
-} from "./planning/journal-planner.ts";
+import { isTrimDue, recoveryPointsDue } from "./planning/journal-planner.ts";
 import { snapshotsDue } from "./planning/schedule-planner.ts";
 import { backupsToBegin, periodsDue, queuedSnapshots } from "./planning/selector-planner.ts";
 import { backupFaultMax } from "./state/backups/backup-schema.ts";
@@ -20,7 +16,6 @@ import type { Command } from "./state/commands.ts";
 import { snapshotsExpired } from "./state/schedules/expiry.ts";
 import { abandonedSnapshots } from "./state/snapshots/snapshot-commands.ts";
 import { snapshotIdsMax, snapshotVolumesMax } from "./state/snapshots/snapshot-schema.ts";
-import { destructionsForQuotas } from "./state/volumes/deletion-commands.ts";
 
 /** Takes a snapshot, from `beginSnapshot` to `endSnapshot`. */
 export type TakeSnapshot = (request: SnapshotRequest) => Promise<SnapshotTaken>;
@@ -56,8 +51,6 @@ const takesMax = 16;
 const takesAloneMax = takesMax / 2;
 /** Interval between scans for expired snapshots. */
 const tidyEveryMs = 60_000;
-/** The pause before journals give way to a quota again. The count of the past lags by minutes. */
-const quotaTrimEveryMs = 5 * 60_000;
 /** The most journals scanned per `review` call, so that large journals do not stall the leader. */
 const journalsAtOnce = 8;
 
@@ -79,7 +72,6 @@ export class SnapshotKeeper {
   /** Since when the bricks' garbage figures have been complete; null while they are incomplete. */
   #countedSinceMs: number | null = null;
   #tidiedMs = Number.NEGATIVE_INFINITY;
-  #quotaTrimMs: number | null = null;
   /** The uuid of the journal that was scanned last. */
   #lastScanned = "";
 
@@ -100,11 +92,6 @@ export class SnapshotKeeper {
     this.#makeSpace(state);
     this.#trimJournals(state);
     const nowMs = platform.clock.nowMs();
-    if (nowMs - (this.#quotaTrimMs ??= nowMs) >= quotaTrimEveryMs) {
-      this.#quotaTrimMs = nowMs;
-      for (const command of journalsShortenedForQuotas(state, timeMs())) decide(command);
-      for (const command of destructionsForQuotas(state)) decide(command);
-    }
     if (nowMs - this.#tidiedMs < tidyEveryMs) return;
     this.#tidiedMs = nowMs;
     const expired = snapshotsExpired(state);
@@ -112,7 +99,7 @@ export class SnapshotKeeper {
     if (ids.length > 0) decide({ type: "deleteSnapshots", ids, why: "expired" });
   }
 
-  /** Drops the snapshots of finished backups if space is short even after counting garbage. */
+  /** Drops the snapshots of finished backups if writes lack space even after counting garbage. */
   #makeSpace(state: ClusterState): void {
     const { decide, timeMs } = this.#deps;
     const nowMs = timeMs();

@@ -20,7 +20,7 @@ import type {
   InitiatorRecord,
 } from "./records/initiator-records.ts";
 import type { IoLimits } from "./records/io-limits.ts";
-import type { KeepRule } from "./records/keep-rule.ts";
+import type { Aged, Grace, KeepRule, WithGrace } from "./records/keep-rule.ts";
 import type { Labels } from "./records/labels.ts";
 import type { LossChecksRecord } from "./records/loss-records.ts";
 import type { MachineRecord } from "./records/machine-record.ts";
@@ -352,7 +352,7 @@ export interface Point {
 }
 
 /** A snapshot of one or several volumes at the same point in time. */
-export interface SnapshotRecord {
+export interface SnapshotRecord extends Aged {
   /** 32 hex digits, chosen by the client so that the command is idempotent. */
   readonly id: string;
   /** No two snapshots of a volume have the same name. */
@@ -361,7 +361,7 @@ export interface SnapshotRecord {
   readonly scheduled: boolean;
   /** The selector schedule that took it, if one did, and the cluster time then. */
   readonly schedule?: { readonly id: string; readonly atMs: number };
-  /** The leader's wall clock when the snapshot became readable. No later write is in it. */
+  /** The cluster's date when the snapshot became readable. No later write is in it. */
   readonly takenMs: number;
   /** The cluster time until which the snapshot cannot be deleted, or 0 if it is not locked. */
   readonly lockedUntilMs: number;
@@ -403,20 +403,20 @@ export interface PendingSnapshot
   readonly begunMs: number;
 }
 
-export interface ScheduleRecord {
+export interface ScheduleRecord extends WithGrace {
   /** The volumes that are snapshotted together. May include deleted volumes. */
   readonly uuids: readonly string[];
   readonly keep: KeepRule;
-  /** When the schedule was set, by the leader's wall clock. */
+  /** The dates when the schedule was set, and of its newest snapshot (0: none yet). */
   readonly setMs: number;
-  /** The `takenMs` of the schedule's newest snapshot, or 0 if there has been none. */
   readonly takenMs: number;
 }
 
 /** Keeps frequent recovery points of a volume, for point-in-time recovery. */
 export interface JournalRecord {
-  /** The retention period, in cluster time. It is cut short when space runs low. */
+  /** The retention period, in cluster time. It is 0 once the journal is turned off. */
   readonly windowMs: number;
+  readonly grace?: Grace<number>;
   /** The least time between two recovery points. */
   readonly everyMs: number;
   /** The recovery points, oldest first, grouped by branch and volume size. */
@@ -440,7 +440,7 @@ export interface DeletedVolume extends VolumeRecord {
   /** The volume's attachment when it was deleted, or null if it had none. */
   readonly attachment: AttachmentRecord | null;
   readonly keepSnapshots?: true;
-  /** A program has deleted it, so nobody watches what stays: it gives way to a quota. */
+  /** A program has deleted it, so the snapshots of selector schedules expire by age. */
   readonly unattended?: true;
 }
 

@@ -1,9 +1,12 @@
-import type { ClusterState } from "./cluster-state.ts";
+import type { ClusterState, DeletedVolume } from "./cluster-state.ts";
+import { epochsToWait } from "./epochs.ts";
+import { backupPrefix } from "./records/backups.ts";
 import type { SpaceFreedRecord } from "./records/gc-records.ts";
 
 /**
- * When space runs out, END destroys deleted volumes or old recovery points, but only garbage
- * collection frees their space. Until it has, END destroys nothing more and refuses no write.
+ * When a write would be refused for lack of space, END frees what it keeps for convenience, but no
+ * history. Only garbage collection makes that space usable. Until it has, END destroys nothing more
+ * and refuses no write.
  */
 
 /** After the GC mark phase, bricks get at least this long to sweep before more is destroyed. */
@@ -14,6 +17,32 @@ const urgentSweepMsMin = 2000;
 const spaceFreedWaitMsMax = 3_600_000;
 /** A shortage has ended if nothing more is destroyed for this long after space has come free. */
 const shortageGapMs = 120_000;
+
+/**
+ * The ids of the snapshots of finished backups. They only make the next backup incremental, but
+ * keep all data that hosts have overwritten or trimmed since.
+ */
+export function yieldingBases(state: ClusterState): string[] {
+  const bases = new Set(state.backedUp.map(({ snapshot }) => snapshot));
+  return state.snapshots
+    .filter(({ id, name }) => bases.has(id) && name.startsWith(backupPrefix))
+    .filter(({ lockedUntilMs }) => lockedUntilMs <= state.clusterTimeMs)
+    .map(({ id }) => id);
+}
+
+/**
+ * The deleted volumes that may be destroyed early. No snapshot or recovery point may go with them.
+ * The state does not say whose writes have filled the bricks, so no other project may have volumes.
+ */
+export function yieldingVolumes(state: ClusterState): DeletedVolume[] {
+  const writers = [...new Set(Object.values(state.volumes).map(({ project }) => project))];
+  const wanted = state.snapshots.filter(({ name }) => !name.startsWith(backupPrefix));
+  const withSnapshots = new Set(wanted.flatMap(({ volumes }) => Object.keys(volumes)));
+  return Object.values(state.deleted)
+    .filter(({ project }) => writers.every((writer) => writer === project))
+    .filter(({ uuid, keepSnapshots }) => keepSnapshots || !withSnapshots.has(uuid))
+    .filter(({ uuid }) => (state.journals[uuid]?.lines.length ?? 0) === 0);
+}
 
 /**
  * Whether space from the last early deletion may still be freed. That is so until GC has finished
@@ -36,4 +65,11 @@ export function destroyedForSpace(
   nowMs: number,
 ): number {
   return isSpaceComing(spaceFreed, nowMs - shortageGapMs) ? (spaceFreed?.count ?? 0) : 0;
+}
+
+/** Records that space was freed early, by destroying this many deleted volumes. */
+export function withSpaceComing(state: ClusterState, volumeCount: number): ClusterState {
+  const [atMs, epoch] = [state.clusterTimeMs, state.gcEpoch + epochsToWait];
+  const count = destroyedForSpace(state, atMs) + volumeCount;
+  return { ...state, spaceFreed: { atMs, epoch, markedMs: 0, count } };
 }

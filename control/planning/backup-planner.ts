@@ -3,14 +3,18 @@ import {
   snapshotById,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import { type BackupScheduleRecord, repositoryById } from "../../brick/cluster/records/backups.ts";
+import {
+  type BackupScheduleRecord,
+  backupPrefix,
+  repositoryById,
+} from "../../brick/cluster/records/backups.ts";
 import { hostsShare } from "../../brick/cluster/space/brick-space.ts";
+import { yieldingBases } from "../../brick/cluster/space-freed.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import { isWhollyLed } from "../../brick/volume/attach/snapshot-taker.ts";
-import { runReading } from "../state/backups/backup-snapshots.ts";
-import { isShortOfSpace } from "../state/bricks/free-space.ts";
+import { areWritesHeldUp, isShortOfSpace } from "../state/bricks/free-space.ts";
 import { firstCopyObstacle } from "../state/mirrors/mirror-rules.ts";
 import { snapshotObstacle } from "../state/snapshots/snapshot-commands.ts";
-import { backupPrefix } from "../state/values.ts";
 import { nameAt } from "./schedule-planner.ts";
 
 /** Decides which backup runs start now, and which snapshots they need. */
@@ -97,18 +101,14 @@ function freeName({ snapshots }: ClusterState, wanted: string): string {
   return name;
 }
 
-/** Only hosts can fill the bricks this far, since background work stops at `hostsShare`. */
-const baseFreeShareMin = hostsShare / 2;
-
 /**
- * The snapshots of finished backups, to be deleted when space is short. They only make the next
- * backup incremental, but keep alive all data that hosts have overwritten or trimmed since.
+ * The snapshots of finished backups to delete now, because writes lack space. At level 1, gateways
+ * do not wait for that space, so they go while hosts still have half of their share.
  */
 export function backupSnapshotsGivenUp(state: ClusterState): string[] {
-  if (state.backedUp.length === 0 || !isShortOfSpace(state, baseFreeShareMin)) return [];
-  const kept = new Set(state.backedUp.map(({ snapshot }) => snapshot));
-  return state.snapshots
-    .filter(({ id, lockedUntilMs }) => kept.has(id) && lockedUntilMs <= state.clusterTimeMs)
-    .filter(({ id, name }) => name.startsWith(backupPrefix) && !runReading(state, id))
-    .map(({ id }) => id);
+  if (state.backedUp.length === 0 || !isShortOfSpace(state)) return [];
+  const isDue = hasFeature(state, "keptHistory")
+    ? areWritesHeldUp(state)
+    : isShortOfSpace(state, hostsShare / 2);
+  return isDue ? yieldingBases(state) : [];
 }

@@ -33,8 +33,6 @@ export const volumeName = z
 
 /** The prefix that is reserved for the names of scheduled snapshots. */
 export const scheduledPrefix = "auto-";
-/** The name prefix that is reserved for the snapshots that backups take. */
-export const backupPrefix = "backup-";
 /** The name prefix that is reserved for the snapshots that mirrors take. */
 export const mirrorPrefix = "mirror-";
 /** Begins the name of the snapshot that a primary keeps when it becomes a secondary. */

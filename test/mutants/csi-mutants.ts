@@ -102,15 +102,6 @@ export const csiMutants: readonly Mutant[] = [
       scenario: "a deleted volume's snapshots stay listed and usable, also if it was encrypted",
     },
   ]),
-  ...inFile("control/state/volumes/deletion-commands.test.ts", [
-    {
-      name: "csi: a volume that a person has deleted is destroyed for a quota",
-      file: "control/state/volumes/deletion-commands.ts",
-      text: "return unattended && reachedPercent",
-      instead: "return reachedPercent",
-      scenario: "only unattended deletions yield to a quota, oldest first, and while it is short",
-    },
-  ]),
   ...inFile("test/csi/interrupted.long.test.ts", [
     {
       name: "csi: the access version of an allow or deny is ignored",

@@ -26,8 +26,8 @@ export const deletionMutants: readonly Mutant[] = [
     {
       name: "deleted volumes are kept while writes are refused",
       file: "control/state/volumes/deletion-commands.ts",
-      text: "if (oldest.length === 0 || !areWritesHeldUp(state)) return [];",
-      instead: "if (oldest.length === 0 || areWritesHeldUp(state)) return [];",
+      text: "if (!areWritesHeldUp(state) ||",
+      instead: "if (areWritesHeldUp(state) ||",
       scenario: "deleted volumes are destroyed before a write is refused for lack of space",
     },
   ]),

@@ -6,6 +6,9 @@ import type { KeepRule } from "./keep-rule.ts";
  * 32 hex digits. Times are by the leader's wall clock, in ms since 1970.
  */
 
+/** The name prefix that is reserved for the snapshots that backups take. */
+export const backupPrefix = "backup-";
+
 export interface RepositoryRecord {
   readonly name: string;
   readonly id: string;

@@ -8,6 +8,24 @@ export const schedulePeriods = ["hourly", "daily", "weekly", "monthly", "yearly"
 export type SchedulePeriod = (typeof schedulePeriods)[number];
 export type KeepRule = { readonly [Period in SchedulePeriod]?: number | undefined };
 
+/** A scheduled snapshot or backup. */
+export interface Aged {
+  readonly takenMs: number;
+  /** The cluster time when it was taken. Absent if that was at feature level 1. */
+  readonly clusterMs?: number | undefined;
+}
+
+/** The retention before a change. It also applies until `untilMs`, in cluster time. */
+export interface Grace<Rule> {
+  readonly former: Rule;
+  readonly untilMs: number;
+}
+
+export interface WithGrace {
+  /** What was taken before `unruledMs` (cluster time) had no rule, and so is all kept. */
+  readonly grace?: Grace<KeepRule> & { readonly unruledMs: number };
+}
+
 /**
  * The items that the rule retains: for each kind of period, the newest item in each of the last N
  * periods. Periods without any item are skipped.

@@ -66,13 +66,15 @@ export function limitsOf(project: ProjectRecord): IoLimits | undefined {
   return { iops, bytesPerSecond: Math.max(bytesPerSecondMin, (bytesPerSecondMax ?? 0) + earned) };
 }
 
-/** At these percentages of the quota, END warns, shortens journals, and refuses writes. */
-export const quotaPercents = { warning: 80, journals: 90, full: 100 } as const;
+/** At these percentages of the quota, END warns, and refuses writes. */
+export const quotaPercents = { warning: 80, full: 100 } as const;
+
+export function hasUsedPercent(project: ProjectRecord | undefined, percent: number): boolean {
+  const quotaBytes = project && quotaOf(project);
+  return quotaBytes !== undefined && 100 * (project!.usedBytes ?? 0) >= percent * quotaBytes;
+}
 
 /** The highest of `quotaPercents` that the project's used space has reached, or 0. */
 export function reachedPercent(project: ProjectRecord | undefined): number {
-  const quotaBytes = project && quotaOf(project);
-  if (quotaBytes === undefined) return 0;
-  const isReached = (percent: number) => 100 * (project!.usedBytes ?? 0) >= percent * quotaBytes;
-  return Object.values(quotaPercents).findLast(isReached) ?? 0;
+  return Object.values(quotaPercents).findLast((percent) => hasUsedPercent(project, percent)) ?? 0;
 }

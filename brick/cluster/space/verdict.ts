@@ -4,7 +4,7 @@ import { isAllMoved, strandedBricks } from "../placement/fair-share.ts";
 import { leavingForSpace } from "../placement/full-bricks.ts";
 import { writePlacement } from "../placement/placement.ts";
 import { canTakeWrite } from "../placement/redundancy.ts";
-import { isSpaceComing } from "../space-freed.ts";
+import { isSpaceComing, yieldingBases, yieldingVolumes } from "../space-freed.ts";
 import { fillOf } from "./brick-space.ts";
 
 /**
@@ -34,7 +34,7 @@ export function verdict(
     return { is: "wait", reason: fills.includes("reclaiming") ? "garbage" : "absent brick" };
   }
   const isDestroying =
-    Object.keys(state.deleted).length > 0 ||
+    yieldingVolumes(state).length + yieldingBases(state).length > 0 ||
     isSpaceComing(state.spaceFreed, state.clusterTimeMs, true);
   if (isDestroying) return { is: "wait", reason: "deleted volumes" };
   return mayRebalanceFreeSpace(state) ? { is: "wait", reason: "rebalancing" } : { is: "refuse" };

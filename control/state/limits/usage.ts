@@ -4,8 +4,9 @@ import {
   type SnapshotRecord,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import { backupPrefix } from "../../../brick/cluster/records/backups.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
-import { backupPrefix, mirrorPrefix } from "../values.ts";
+import { mirrorPrefix } from "../values.ts";
 
 /**
  * Says who takes how much of each table of the cluster state. Counters would drift, so it is

@@ -69,8 +69,7 @@ const spaceCommands: ReadonlySet<string> = new Set([
 export const quotaEffects: Readonly<Record<number, string>> = {
   0: "its hosts can write",
   80: "its hosts are warned, and at 100 % their writes are refused",
-  90: "its journals are being shortened, and at 100 % writes are refused",
-  100: "writes, new volumes and named snapshots are refused, and its journals are being shortened",
+  100: "writes, new volumes and named snapshots are refused",
 };
 
 export function quotaText(project: ProjectRecord): string {

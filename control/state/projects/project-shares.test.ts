@@ -134,8 +134,7 @@ test("each crossing of a threshold is an event, also if the quota is what change
   const using = (gibibytes: number) => told(() => cluster.use(gibibytes * GiB));
   assert.equal(using(79), "");
   assert.match(using(80), /^warning: project lab uses 80GiB of its quota of 100GiB: its hosts/);
-  assert.equal(using(89), "");
-  assert.match(using(90), /^warning: .*journals are being shortened/);
+  assert.equal(using(99), "");
   assert.match(using(100), /^warning: .*: writes, new volumes and named snapshots are refused/);
   assert.match(
     told(() => cluster.set({ usedBytesMax: null })),

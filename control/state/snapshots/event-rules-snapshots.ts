@@ -4,6 +4,7 @@ import {
   snapshotById,
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
+import { backupPrefix } from "../../../brick/cluster/records/backups.ts";
 import { keepText } from "../../../brick/cluster/records/keep-rule.ts";
 import { selectorText } from "../../../brick/cluster/records/selectors.ts";
 import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
@@ -11,7 +12,7 @@ import type { Command } from "../commands.ts";
 import { counted, listText } from "../counted-text.ts";
 import type { EventKind } from "../event-kinds.ts";
 import type { EventDraft, Severity } from "../events.ts";
-import { backupPrefix, mirrorPrefix } from "../values.ts";
+import { mirrorPrefix } from "../values.ts";
 
 const spaceReason = "; the bricks are nearly full, so the next backup reads the whole volume";
 

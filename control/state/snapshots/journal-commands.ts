@@ -40,13 +40,12 @@ export const journalCommands = {
   /** A null rule removes the volume's journal with all its recovery points. */
   setJournal: addingCommand(setJournal, { uuid: id128, journal: journalRule.nullable() }),
   /**
-   * Drops expired recovery points. To shorten the journals, it also drops those older than
-   * `beforeMs` (cluster time). Otherwise `beforeMs` is 0.
+   * Drops expired recovery points. Only 1.0.0-rc.1 gives a `beforeMs` (cluster time) other than 0,
+   * which drops all older ones to free space or quota.
    */
   trimJournals: leaderCommand(trimJournals, {
     uuids: z.array(id128).min(1).max(limits.journals.max).readonly(),
     beforeMs: counter,
-    /** They are shortened for a project's quota. Only 1.0.0-rc.1 shortens them for space. */
     forQuota: z.literal(true).optional(),
   }),
 };

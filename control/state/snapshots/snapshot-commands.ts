@@ -12,9 +12,10 @@ import {
   type VolumeRecord,
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
-import { backupSnapshotIds } from "../../../brick/cluster/records/backups.ts";
+import { backupPrefix, backupSnapshotIds } from "../../../brick/cluster/records/backups.ts";
 import { areSameLabels, labelled } from "../../../brick/cluster/records/labels.ts";
 import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
+import { withSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { snapshotText } from "../../../brick/volume/attach/snapshot-taker.ts";
@@ -42,7 +43,6 @@ import {
 import { selectorScheduleById, withoutQueued } from "../schedules/coverage.ts";
 import { withShardsFixed } from "../shards/shard-choice.ts";
 import {
-  backupPrefix,
   clientId,
   labelSet,
   mirrorPrefix,
@@ -233,7 +233,9 @@ function deleteSnapshots(state: ClusterState, { ids, why }: CommandOf<"deleteSna
       return refuse(state, "not_now", `cannot delete snapshot ${snapshot.name}: ${kept}`);
     }
   }
-  return done({ ...state, snapshots: state.snapshots.filter(({ id }) => !wanted.has(id)) });
+  const after = { ...state, snapshots: state.snapshots.filter(({ id }) => !wanted.has(id)) };
+  const isAwaited = why === "space" && hasFeature(state, "keptHistory");
+  return done(isAwaited ? withSpaceComing(after, 0) : after);
 }
 
 /**

@@ -9,11 +9,11 @@ import {
   snapshotById,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import type { BackupRunRecord } from "../../../brick/cluster/records/backups.ts";
+import { type BackupRunRecord, backupPrefix } from "../../../brick/cluster/records/backups.ts";
 import { decodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { wantedKey } from "../../../brick/crypt/key-domains.ts";
 import { GiB, MiB } from "../../../brick/sizes.ts";
-import { backupPrefix, mirrorPrefix, scheduledPrefix } from "../values.ts";
+import { mirrorPrefix, scheduledPrefix } from "../values.ts";
 import { deletion, exampleRepository, TestCluster, uuid } from "./test-cluster.ts";
 
 export const stepKinds = [

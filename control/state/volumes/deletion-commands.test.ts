@@ -8,7 +8,6 @@ import { deletion, TestCluster, uuid } from "../testing/test-cluster.ts";
 import {
   deletedMax,
   destructionsDue,
-  destructionsForQuotas,
   isOrphaned,
   keepDeletedMs,
   orphansMax,
@@ -333,24 +332,4 @@ test("the number of remembered sessions of deleted volumes is limited", () => {
     cluster.ok({ type: "deleteVolume", uuid: uuid(number), keepMs: 0, sessions });
   }
   assert.equal(cluster.state.orphans!.length, orphansMax);
-});
-
-test("only unattended deletions yield to a quota, oldest first, and while it is short", () => {
-  const cluster = new TestCluster(3);
-  cluster.ok({ type: "createProject", name: "shop", usedBytesMax: 100 * 2 ** 20 });
-  for (const number of [1, 2, 3]) {
-    create(cluster, "disk", number);
-    cluster.ok({ type: "moveVolume", name: "disk", project: "shop" });
-    const terms = { keepMs: keepDeletedMs, keepSnapshots: true, unattended: number > 1 };
-    cluster.ok({ type: "deleteVolume", uuid: uuid(number), sessions: [], ...terms });
-  }
-  const leftAt = (percent: number) => {
-    cluster.ok({ type: "noteUsedSpace", used: [{ name: "shop", usedBytes: percent * 2 ** 20 }] });
-    for (const command of destructionsForQuotas(cluster.state)) cluster.ok(command);
-    return Object.keys(cluster.state.deleted);
-  };
-  assert.deepEqual(leftAt(90), [uuid(1), uuid(3)]);
-  assert.deepEqual(leftAt(89), [uuid(1), uuid(3)]);
-  assert.deepEqual(leftAt(100), [uuid(1)]);
-  assert.deepEqual(leftAt(101), [uuid(1)]);
 });

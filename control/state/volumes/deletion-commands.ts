@@ -8,12 +8,18 @@ import {
   volumeByUuid,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
-import { epochsToWait } from "../../../brick/cluster/epochs.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
+import { backupPrefix } from "../../../brick/cluster/records/backups.ts";
 import { guestOf } from "../../../brick/cluster/records/guests.ts";
 import { inheritedLabels, labelled } from "../../../brick/cluster/records/labels.ts";
-import { quotaPercents, reachedPercent } from "../../../brick/cluster/records/projects.ts";
-import { destroyedForSpace, isSpaceComing } from "../../../brick/cluster/space-freed.ts";
+import { hasUsedPercent } from "../../../brick/cluster/records/projects.ts";
+import {
+  destroyedForSpace,
+  isSpaceComing,
+  withSpaceComing,
+  yieldingBases,
+  yieldingVolumes,
+} from "../../../brick/cluster/space-freed.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { oldestOfBusiest, withoutBusiest } from "../../../brick/rpc/eviction.ts";
 import { restoreObstacle } from "../backups/restore-commands.ts";
@@ -32,7 +38,7 @@ import {
   withoutHistoryOf,
   withoutPendingSnapshots,
 } from "../snapshots/snapshot-commands.ts";
-import { backupPrefix, volumeName } from "../values.ts";
+import { volumeName } from "../values.ts";
 import { takenName, withVolume } from "./volume-commands.ts";
 
 /**
@@ -57,7 +63,7 @@ export const orphansMax = 1024;
 const keepDeletedMsMax = 365 * 24 * 3_600_000;
 /** The most iSCSI sessions that are remembered for one deleted volume. */
 export const orphansPerVolumeMax = 256;
-/** Why a deleted volume is destroyed: on request, after its retention time, or for space. */
+/** Why a deleted volume is destroyed. Only 1.0.0-rc.1 destroys one for a quota. */
 const destroyReasons = ["asked", "expired", "space", "quota"] as const;
 const sessions = z.array(z.string().max(255)).max(orphansPerVolumeMax);
 /** Whether the snapshots stay when the volume is destroyed. */
@@ -72,7 +78,7 @@ export const deletionCommands = {
     /** The initiator ports that use the volume, and will try to reconnect. */
     sessions,
     keepSnapshots,
-    /** Nobody will clean up: the volume yields to its quota, and scheduled snapshots expire. */
+    /** Nobody will clean up: the kept snapshots of selector schedules expire by age. */
     unattended: z.boolean().optional(),
     ifAccessVersion,
   }),
@@ -226,11 +232,7 @@ function destroyVolume(state: ClusterState, command: CommandOf<"destroyVolume">)
     return refuse(state, "not_now", `cannot destroy volume ${record.name}: ${obstacle}`);
   }
   const after = destroyed(state, uuid, keepSnapshots);
-  if (why !== "space") return done(after);
-  const epoch = state.gcEpoch + epochsToWait;
-  const atMs = state.clusterTimeMs;
-  const count = destroyedForSpace(state, atMs) + 1;
-  return done({ ...after, spaceFreed: { atMs, epoch, markedMs: 0, count } });
+  return done(why === "space" ? withSpaceComing(after, 1) : after);
 }
 
 /**
@@ -317,15 +319,17 @@ function withoutUnit(state: ClusterState, uuid: string): ClusterState {
 /** The project, and in it the Kubernetes namespace or guest, with the most loses its oldest. */
 function withoutSurplus(state: ClusterState): ClusterState {
   if (Object.keys(state.deleted).length <= deletedMax) return state;
-  const entries = oldestFirst(state).map(({ uuid, name, project = "", labels }) => ({
-    uuid,
-    groups: [project, labels?.["kubernetes/namespace"] ?? guestOf({ name, project }) ?? ""],
-  }));
+  const entries = oldestFirst(Object.values(state.deleted)).map(
+    ({ uuid, name, project = "", labels }) => ({
+      uuid,
+      groups: [project, labels?.["kubernetes/namespace"] ?? guestOf({ name, project }) ?? ""],
+    }),
+  );
   return destroyed(state, oldestOfBusiest(entries)!.uuid);
 }
 
-function oldestFirst({ deleted }: ClusterState): DeletedVolume[] {
-  return Object.values(deleted).sort((a, b) => a.deletedMs - b.deletedMs || a.branch - b.branch);
+function oldestFirst(deleted: readonly DeletedVolume[]): DeletedVolume[] {
+  return deleted.toSorted((a, b) => a.deletedMs - b.deletedMs || a.branch - b.branch);
 }
 
 /**
@@ -338,28 +342,22 @@ export function destructionsDue(
   nowMs: number,
   shortSinceMs: number,
 ): CommandOf<"destroyVolume">[] {
-  const oldest = oldestFirst(state);
-  const expired = oldest.filter(({ expiresMs }) => expiresMs <= nowMs);
+  const expired = oldestFirst(Object.values(state.deleted)).filter(
+    ({ expiresMs }) => expiresMs <= nowMs,
+  );
   if (expired.length > 0) {
     return expired.map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "expired" }));
   }
-  if (oldest.length === 0 || !areWritesHeldUp(state)) return [];
+  if (!areWritesHeldUp(state) || yieldingBases(state).length > 0) return [];
   if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];
   if (isSpaceComing(state.spaceFreed, nowMs, true)) return [];
   const count = Math.max(1, destroyedForSpace(state, nowMs));
+  const oldest = oldestFirst(yieldingVolumes(state));
   return oldest.slice(0, count).map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "space" }));
 }
 
-/** One step for each project that has nearly used up its quota: the oldest quarter goes. */
-export function destructionsForQuotas(state: ClusterState): CommandOf<"destroyVolume">[] {
-  const yielding = oldestFirst(state).filter((volume) => yieldsToQuota(state, volume));
-  return [...Map.groupBy(yielding, ({ project }) => project).values()]
-    .flatMap((oldest) => oldest.slice(0, Math.ceil(oldest.length / 4)))
-    .map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "quota" }));
-}
-
 function yieldsToQuota({ projects }: ClusterState, { unattended, project = "" }: DeletedVolume) {
-  return unattended && reachedPercent(own(projects, project)) >= quotaPercents.journals;
+  return unattended && hasUsedPercent(own(projects, project), 90);
 }
 
 function withOrphans(

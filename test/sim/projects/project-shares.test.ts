@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { contributedBytes } from "../../../brick/cluster/records/projects.ts";
-import { decodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { VolumeTask } from "../../../brick/volume/volume.ts";
 import type { CommandOf } from "../../../control/state/commands.ts";
@@ -138,33 +137,6 @@ test("at its quota a project cannot write, also after a power cut, until it trim
   await cluster.run(11_000);
   await writeAndWait(0, 1);
   assert.deepEqual(await quotaProblems(cluster), []);
-});
-
-test("near its quota, a project's journal gives way and no other does", async () => {
-  const cluster = await startWithLab({ usedBytesMax: 10 * MiB });
-  await serveAt(cluster, await cluster.volume("beside"), 1);
-  for (const name of [disk, "beside"]) {
-    await cluster.api("POST /v1/volumes/{name}/journal", { name, windowSeconds: 86_400 });
-  }
-  for (let round = 0; round < 9; round += 1) {
-    for (const name of [disk, "beside"])
-      assert.equal(await write(cluster, 0, 512 * KiB, name), "ok");
-    await cluster.run(21_000);
-  }
-  const pointsOf = (name: string) =>
-    cluster.state.journals[cluster.state.volumes[name]!.uuid]!.lines.flatMap((line) =>
-      decodeRecoveryPoints(line.recoveryPoints),
-    ).length;
-  const before = pointsOf("beside");
-  assert.deepEqual(await usedAtRest(cluster), { lab: 9 * MiB });
-  await cluster.run(40_000);
-  assert.ok(
-    pointsOf(disk) < before && pointsOf(disk) > before / 2,
-    `${pointsOf(disk)} of ${before}`,
-  );
-  assert.equal(pointsOf("beside"), before);
-  assert.ok((await usedAtRest(cluster)).lab! < 9 * MiB);
-  assert.equal(cluster.state.journalSpaceFreed, undefined);
 });
 
 test("the leader lowers the contribution of a brick that is down", async () => {

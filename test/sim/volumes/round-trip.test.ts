@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "commander";
 import fc from "fast-check";
+import { backupPrefix } from "../../../brick/cluster/records/backups.ts";
 import { keepText } from "../../../brick/cluster/records/keep-rule.ts";
 import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
@@ -11,7 +12,7 @@ import { timeField } from "../../../control/api/read-time.ts";
 import { timeOf } from "../../../control/api/resources/fields.ts";
 import { sizeText as sizeInDashboard } from "../../../control/dashboard/page/text/size.ts";
 import { nameAt } from "../../../control/planning/schedule-planner.ts";
-import { backupPrefix, scheduledPrefix, snapshotName } from "../../../control/state/values.ts";
+import { scheduledPrefix, snapshotName } from "../../../control/state/values.ts";
 import { exactTimeText, timeText } from "../../../tools/endisk/command-line/health-text.ts";
 import {
   rateSchema,
