@@ -56,8 +56,10 @@ export function strandedBricks(state: ClusterState): BrickRecord[] {
   // Drains and rebuilds go first. But a drain may itself wait for space in a second domain.
   if (!isOneDomain && (withSpace.length >= copies || all.some(({ moving }) => moving))) return [];
   // A large brick or domain has space left even with a part of every chunk, and hosts would wait
-  // for a pass in vain. The widest volume gives the fewest bytes that it can then have.
-  const width = volumes.reduce((widest, volume) => Math.max(widest, widthOf(volume)), 1);
+  // for a pass in vain. The state does not say which volume has the data, and a wait is better
+  // than a wrong refusal, so the narrowest volume decides.
+  const pick = hasFeature(state, "rebalancingForRepair") ? Math.min : Math.max;
+  const width = volumes.length === 0 ? 1 : pick(...new Set(volumes.map(widthOf)));
   const usedBytesOf = (some: BrickRecord[]) => some.reduce((sum, it) => sum + it.usedBytes, 0);
   const wholeCopyBytesMin = usedBytesOf(lasting) / width;
   const { strictOf, levels } = domainsOf(state);

@@ -123,7 +123,7 @@ test("writes do not wait for a rebalancing that is off, or has nothing to move",
   }
 });
 
-test("a large brick counts as stranded only if it lacks chunks of the widest volume", () => {
+test("a large brick counts as stranded unless it surely has a part of every chunk", () => {
   const cluster = unevenCluster();
   const { capacityBytes, usedBytes } = brick(cluster, 1);
   const large = { capacityBytes: 3 * capacityBytes, usedBytes, full: false, health: noHealth };
@@ -132,8 +132,11 @@ test("a large brick counts as stranded only if it lacks chunks of the widest vol
   // With three copies or fragments, a third of the used bytes is all that one brick can have.
   const red = cluster.state.volumes.red!;
   for (const wider of [{ copies: 3 }, { dataFragments: 2 }] as const) {
-    const volumes = { red, blue: { ...red, ...wider } };
-    assert.deepEqual(strandedBricks({ ...cluster.state, volumes }), []);
+    const blue = { ...red, ...wider };
+    assert.deepEqual(strandedBricks({ ...cluster.state, volumes: { blue } }), []);
+    const mixed = { ...cluster.state, volumes: { red, blue } };
+    assert.deepEqual(strandedBricks(mixed), [brick(cluster, 3)], "red may have all the data");
+    assert.deepEqual(strandedBricks({ ...mixed, level: 1 }), []);
   }
 });
 
