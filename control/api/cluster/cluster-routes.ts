@@ -37,6 +37,7 @@ const settings = z.object({
   balanceVolumes: overview.shape.balanceVolumes,
 });
 export type Settings = z.infer<typeof settings>;
+const someSettings = settings.partial();
 
 const trace = z.object({
   name: z.string(),
@@ -57,6 +58,25 @@ async function showSettings(admin: Admin): Promise<Settings> {
     silentAfterSeconds: Math.ceil(silentAfterMs / 1000),
     balanceVolumes,
   };
+}
+
+/** Takes the reply of `showSettings` back too, in which `silentAfterSeconds` is only derived. */
+async function changeSettings(
+  admin: Admin,
+  input: z.infer<typeof someSettings>,
+): Promise<Settings> {
+  const { silentAfterSeconds, ...changes } = input;
+  if (silentAfterSeconds !== undefined && silentAfterSeconds !== changes.lostAfterSeconds) {
+    const present = await showSettings(admin);
+    if (silentAfterSeconds !== present.silentAfterSeconds) {
+      const why = "silentAfterSeconds follows lostAfterSeconds: set that";
+      throw new Refusal("invalid", `cannot change the settings: ${why}`);
+    }
+    // Setting the default would lengthen the wait for a silent brick to a day.
+    if (changes.lostAfterSeconds === present.lostAfterSeconds) delete changes.lostAfterSeconds;
+  }
+  await admin.submit({ type: "setSettings", ...changes });
+  return showSettings(admin);
 }
 
 export const clusterRoutes = {
@@ -196,12 +216,9 @@ export const clusterRoutes = {
     summary: "Change the cluster's settings; absent fields stay as they are",
     role: "admin",
     commands: ["cluster set"],
-    input: settings.omit({ silentAfterSeconds: true }).partial(),
+    input: someSettings,
     reply: settings,
-    act: async (admin, changes) => {
-      await admin.submit({ type: "setSettings", ...changes });
-      return showSettings(admin);
-    },
+    act: changeSettings,
   }),
   "POST /v1/rebalance": route({
     summary: "Choose when rebalancing moves data to new bricks",

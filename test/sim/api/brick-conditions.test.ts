@@ -51,4 +51,8 @@ test("status counts each brick's volumes, and shows whether they are balanced", 
   assert.deepEqual(eventTexts(cluster, "settings_changed"), [
     "from now on volume balancing is off",
   ]);
+  // A script may send back the settings that it has read.
+  const changed = { ...(await cluster.api("GET /v1/settings")), backgroundPercent: 20 };
+  assert.deepEqual(await cluster.api("POST /v1/settings", changed), changed);
+  await assert.rejects(cluster.api("POST /v1/settings", { silentAfterSeconds: 7 }), /follows/);
 });
