@@ -88,7 +88,10 @@ export class ForcedQuorum {
       this.#losers.push(...voters.splice(prng.between(0, voters.length - 1), 1));
     }
     this.#survivors = cluster.bricks.filter((brick) => !this.#losers.includes(brick));
-    const copies = prng.chance(0.7) ? this.#losers.length + 1 : cluster.options.copies;
+    const wanted = prng.chance(0.7) ? this.#losers.length + 1 : cluster.options.copies;
+    // A write is rightly refused if it has more copies than there are bricks with space.
+    const withSpace = cluster.bricks.filter((brick) => !cluster.state.bricks[brick]!.full);
+    const copies = Math.min(wanted, Math.max(withSpace.length, cluster.options.copies));
     const sizeBytes = cluster.options.volumeBytes;
     const uuid = "0f".repeat(16);
     await cluster.submit({
