@@ -1,6 +1,12 @@
 import { z } from "zod";
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
-import { accountText, hasEnded, own, roles } from "../../../brick/cluster/records/accounts.ts";
+import {
+  accountText,
+  hasEnded,
+  own,
+  roles,
+  tokenNamed,
+} from "../../../brick/cluster/records/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { apiTokenName, userName } from "../../state/accounts/account-schema.ts";
 import type { Command } from "../../state/commands.ts";
@@ -239,16 +245,24 @@ const apiTokenRoutes = {
         .max(apiTokenDaysMax, `must be at most ${apiTokenDaysMax}`)
         .optional()
         .meta({ description: "until it expires; absent: it never does" }),
+      replace: z
+        .boolean()
+        .default(false)
+        .meta({ description: "revoke the token of this name, if there is one" }),
     }),
     reply: apiToken.extend({
       token: z.string().meta({ description: "it is shown only here" }),
     }),
-    act: async (admin, { name, role, project, days }) => {
+    act: async (admin, { name, role, project, days, replace }) => {
       const token = makeSecretText(admin.deps.random);
       const nowMs = admin.wallMs();
       const made = admin.madeByCaller(days === undefined ? 0 : nowMs + days * dayMs);
       const hash = secretHash(token);
-      await admin.change({ type: "addApiToken", hash, name, role, project, ...made, nowMs });
+      const isTaken = replace && tokenNamed((await admin.fresh()).accounts, name) !== undefined;
+      await admin.submitAll([
+        ...(isTaken ? [{ type: "removeApiToken", name } as const] : []),
+        { type: "addApiToken", hash, name, role, project, ...made, nowMs },
+      ]);
       const times = { createdAt: timeOf(nowMs), validUntil: knownTime(made.expiresMs) };
       return { name, role, project, madeBy: makerText(made), ...times, token };
     },

@@ -21,10 +21,11 @@ import {
 } from "../resources/backup-resources.ts";
 import { job, volume } from "../resources/cluster-resources.ts";
 import { about, knownTime, listOf } from "../resources/fields.ts";
-import { selectorField, selectorIn } from "../snapshots/selectors.ts";
+import { selectorField } from "../snapshots/selectors.ts";
 import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
 import { limitsField, protectionInput, uuidField } from "../volumes/volume-routes.ts";
+import { scheduleBackups } from "./backup-scheduling.ts";
 import {
   backupScheduleViews,
   cancelBackups,
@@ -296,22 +297,23 @@ export const backupRoutes = {
         })
         .default(86_400),
       keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
+      replaces: about(
+        z
+          .object({
+            volumes: volumesField.optional(),
+            selector: selectorField,
+            repository: repositoryName,
+          })
+          .optional(),
+        "a schedule that ends with the same change, as when its repository or its volumes change",
+      ),
     }),
-    needs: { everySeconds: "keep" },
+    needs: { everySeconds: "keep", replaces: "keep" },
     reply: listOf(backupSchedule),
     act: async (admin, input) => {
-      const { volumes = [], repository: name, everySeconds, keep = null } = input;
-      const selector = selectorIn(admin, input);
-      const { id: repository } = await freshRepository(admin, name);
-      const uuids = volumes.map((volume) => admin.volume(volume).uuid);
-      const everyMs = 1000 * everySeconds;
-      await admin.submit(
-        selector === null
-          ? { type: "setBackupSchedule", uuids, repository, rule: keep && { everyMs, keep } }
-          : { type: "setSelectorSchedule", selector, keep, backup: { repository, everyMs } },
-      );
+      await scheduleBackups(admin, input);
       const all = backupScheduleViews(await admin.fresh());
-      return { items: all.filter((schedule) => schedule.repository === name) };
+      return { items: all.filter((schedule) => schedule.repository === input.repository) };
     },
   }),
 };

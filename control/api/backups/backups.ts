@@ -20,11 +20,10 @@ import { pauseFor } from "../../../brick/platform/pause.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import { mappedBytes } from "../../node/brick-stats.ts";
-import { previewCommand } from "../../state/committed-entry.ts";
 import { selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import { wrongLockLength } from "../../state/snapshots/snapshot-schema.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal, refusalOf } from "../admin/refusal.ts";
+import { Refusal } from "../admin/refusal.ts";
 import {
   type Backup,
   type BackupSchedule,
@@ -239,7 +238,8 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   const restore = { repository: repository.id, digest, backup, dataBytes };
   const wanted = { name, uuid, sizeBytes, ...form, limits, labels, restore };
   if (request.project !== undefined || chosen.project === undefined) {
-    return createVolume(admin, { ...wanted, project: request.project ?? undefined }, encrypt);
+    const project = request.project ?? undefined;
+    return (await createVolume(admin, { ...wanted, project }, encrypt)).volume;
   }
   const { project } = chosen;
   const doubt = projectDoubt(admin, chosen, project);
@@ -247,14 +247,9 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
     const message = `cannot restore backup ${request.backup} into its project ${project}: ${doubt}; choose with --project or --no-project`;
     throw new Refusal("conflict", message);
   }
-  if (own(admin.state.projects, project) === undefined) {
-    // No project is created for a volume that will be refused.
-    const command = { type: "createVolume", ...wanted, degradedWrites: true } as const;
-    const tried = previewCommand(admin.state, command);
-    if (!tried.ok) throw refusalOf(tried.fault);
-    await admin.change({ type: "createProject", name: project });
-  }
-  return createVolume(admin, { ...wanted, project }, encrypt);
+  const isKnown = own(admin.state.projects, project) !== undefined;
+  const before = isKnown ? [] : [{ type: "createProject", name: project } as const];
+  return (await createVolume(admin, { ...wanted, project }, encrypt, { before })).volume;
 }
 
 /** What was not asked for is as in the original. Other copies leave out the original's code. */

@@ -15,6 +15,7 @@ import type { Command } from "../../state/commands.ts";
 import { listsHostRecord } from "../../state/hosts/access.ts";
 import { losesAccess } from "../../state/hosts/access-commands.ts";
 import { endedTokenText, volumeOfToken } from "../../state/volumes/attach-commands.ts";
+import { asOneChange } from "../admin/one-change.ts";
 import { Refusal, refresh, refusalOf, replyOf } from "../admin/refusal.ts";
 import { type AdminReply, faultReply } from "../api.ts";
 import {
@@ -198,11 +199,12 @@ async function checkLoopbackUse(
 }
 
 async function leave(node: BrickNode, host: string): Promise<null> {
-  for (const volume of Object.values(node.control.state().volumes)) {
-    if (!listsHostRecord(volume, host)) continue;
-    await submit(node, { type: "denyVolume", name: volume.uuid, initiator: host }, "endisk detach");
-  }
-  await submit(node, { type: "removeInitiator", name: host }, "endisk detach");
+  const state = node.control.state();
+  const denials = Object.values(state.volumes)
+    .filter((volume) => listsHostRecord(volume, host))
+    .map(({ uuid }) => ({ type: "denyVolume", name: uuid, initiator: host }) as const);
+  const steps = [...denials, { type: "removeInitiator", name: host } as const];
+  for (const command of asOneChange(state, steps)) await submit(node, command, "endisk detach");
   return null;
 }
 

@@ -4,42 +4,22 @@ import {
   type ChapRecord,
   chapAlgorithms,
 } from "../../../brick/cluster/records/initiator-records.ts";
-import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
-import { initiatorName } from "../../state/hosts/access-schema.ts";
-import { chapUser } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { hostViews } from "../admin/views.ts";
-import { makeChapSecret, sealedChap, chapSecret as secret } from "../chap-secret.ts";
 import { type Host, host } from "../resources/cluster-resources.ts";
 import { about, listOf } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
-
-/** Accepts upper case, as the command line does, because iSCSI names are case-insensitive. */
-const name = z.preprocess(
-  (given) => (typeof given === "string" ? (canonicalName(given) ?? given) : given),
-  initiatorName,
-);
-
-const chap = z.object({
-  user: chapUser.optional().meta({ description: "absent: the host's iSCSI name" }),
-  secret: secret.optional().meta({ description: "absent: one is made, and shown in the reply" }),
-  weakest: z
-    .enum(chapAlgorithms)
-    .default("sha256")
-    .meta({ description: "the weakest hash to accept; Windows, ESXi and QEMU support only md5" }),
-  mutual: z
-    .object({ user: chapUser, secret })
-    .optional()
-    .meta({ description: "the target's credentials, for mutual CHAP" }),
-});
-
-const madeSecret = z
-  .string()
-  .optional()
-  .meta({ description: "the secret that was made; it is shown only here" });
+import { removeHostWithGrants } from "../volumes/volume-access.ts";
+import {
+  chapField as chap,
+  hostAddition,
+  madeSecret,
+  hostName as name,
+  sealedCredentials,
+} from "./chap-fields.ts";
 
 export const hostRoutes = {
   "GET /v1/hosts": route({
@@ -73,12 +53,12 @@ export const hostRoutes = {
     }),
     reply: z.object({ host, secret: madeSecret }),
     act: async (admin, { name, chap, replace, project }) => {
-      const { record = null, secret } = chap === undefined ? {} : sealed(admin, name, chap);
+      const { step, secret } = hostAddition(admin, name, chap, project);
       const known = own((await admin.fresh()).initiators, name);
       // A repeated call with the same credentials succeeds.
       const isThere = known !== undefined && (project ?? admin.project) === known.project;
-      if (!isThere || credentialsKey(known.chap) !== credentialsKey(record)) {
-        await admin.submit({ type: "setInitiator", name, chap: record, replace, project });
+      if (!isThere || credentialsKey(known.chap) !== credentialsKey(step.chap)) {
+        await admin.submit({ ...step, replace });
       }
       return { host: await showHost(admin, name), secret };
     },
@@ -99,13 +79,24 @@ export const hostRoutes = {
     },
   }),
   "POST /v1/hosts/{name}/remove": route({
-    summary: "Remove a host that has access to no volume",
+    summary: "Remove a host",
     role: "operator",
     forProjects: true,
     commands: ["host remove"],
-    input: z.object({ name }),
+    input: z.object({
+      name,
+      deny: about(
+        z.boolean().default(false),
+        "revoke its access to volumes; else 409 if it has any",
+      ),
+      force: about(z.boolean().default(false), "even while it is logged in"),
+    }),
+    needs: { force: "deny" },
     reply: z.object({}),
-    act: (admin, { name }) => admin.change({ type: "removeInitiator", name }),
+    act: (admin, { name, deny, force }) =>
+      deny
+        ? removeHostWithGrants(admin, name, force)
+        : admin.change({ type: "removeInitiator", name }),
   }),
   "POST /v1/discovery-chap": route({
     summary: "Set the credentials that every discovery session needs",
@@ -114,7 +105,7 @@ export const hostRoutes = {
     input: chap,
     reply: z.object({ user: z.string(), weakest: z.enum(chapAlgorithms), secret: madeSecret }),
     act: async (admin, input) => {
-      const { record, secret } = sealed(admin, null, input);
+      const { record, secret } = sealedCredentials(admin, null, input);
       await admin.submit({ type: "setDiscoveryChap", chap: record });
       return { user: record.user, weakest: record.weakest, secret };
     },
@@ -143,17 +134,4 @@ async function showHost(admin: Admin, name: string): Promise<Host> {
 function credentialsKey(chap: ChapRecord | null): string {
   const { user, secret, weakest, mutual } = chap ?? {};
   return [user, secret?.fingerprint, weakest, mutual?.user, mutual?.secret.fingerprint].join(" ");
-}
-
-/** Returns the credentials as the cluster stores them, and the secret if one had to be made. */
-function sealed(admin: Admin, initiator: string | null, given: z.output<typeof chap>) {
-  const { random } = admin.deps;
-  const user = given.user ?? initiator ?? "discovery";
-  const secret = given.secret ?? makeChapSecret(random).toString("ascii");
-  const mutual = given.mutual
-    ? { ...given.mutual, secret: Buffer.from(given.mutual.secret) }
-    : null;
-  const credentials = { ...given, initiator, user, secret: Buffer.from(secret), mutual };
-  const record = sealedChap(admin.clusterSecret, credentials, random);
-  return { record, secret: given.secret === undefined ? secret : undefined };
 }

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { hasLabel, labelled } from "../../../brick/cluster/records/labels.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { listText } from "../../state/counted-text.ts";
@@ -10,6 +11,7 @@ import {
 } from "../../state/snapshots/snapshot-schema.ts";
 import { clientId, projectName, snapshotName, volumeName } from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
+import type { Step } from "../admin/one-change.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { jobIdField, startJob } from "../admin/start-job.ts";
@@ -71,6 +73,19 @@ function secondsWithin({ min, max }: { min: number; max: number }) {
     .int()
     .min(min / 1000, rule)
     .max(max / 1000, rule);
+}
+
+const journalInput = {
+  windowSeconds: about(secondsWithin(journalWindowMs), "the retention time"),
+  everySeconds: about(
+    secondsWithin(journalEveryMs).default(10),
+    "the least time between two recovery points",
+  ),
+};
+
+function journalRule(given: { windowSeconds?: number | undefined; everySeconds: number } | null) {
+  if (given?.windowSeconds === undefined) return null;
+  return { windowMs: 1000 * given.windowSeconds, everyMs: 1000 * given.everySeconds };
 }
 
 export const snapshotRoutes = {
@@ -232,19 +247,37 @@ export const snapshotRoutes = {
         secondsWithin(journalWindowMs).optional(),
         "the retention time; absent: turn the journal off",
       ),
-      everySeconds: about(
-        secondsWithin(journalEveryMs).default(10),
-        "the least time between two recovery points",
-      ),
+      everySeconds: journalInput.everySeconds,
     }),
     needs: { everySeconds: "windowSeconds" },
     reply: listOf(journal),
-    act: async (admin, { name, windowSeconds, everySeconds }) => {
+    act: async (admin, { name, ...asked }) => {
       const { uuid } = await admin.freshVolume(name);
-      const everyMs = 1000 * everySeconds;
-      const rule = windowSeconds === undefined ? null : { windowMs: 1000 * windowSeconds, everyMs };
-      await admin.submit({ type: "setJournal", uuid, journal: rule });
+      await admin.submit({ type: "setJournal", uuid, journal: journalRule(asked) });
       return { items: await journalViews(admin, [name]) };
+    },
+  }),
+  "POST /v1/volumes/{name}/retention": route({
+    summary: "Change a volume's snapshot schedule and its journal together; what is absent stays",
+    role: "operator",
+    forProjects: true,
+    input: z.object({
+      name: volumeName,
+      keep: about(keepRule.nullish(), "also for the volumes that share its schedule; null: none"),
+      journal: about(z.object(journalInput).nullish(), "null: turn the journal off"),
+    }),
+    reply: z.object({ schedules: z.array(schedule), journal: journal.optional() }),
+    act: async (admin, { name, keep, journal }) => {
+      const { uuid } = await admin.freshVolume(name);
+      const shared = admin.state.schedules.find(({ uuids }) => uuids.includes(uuid))?.uuids;
+      const uuids = (shared ?? [uuid]).filter((one) => volumeByUuid(admin.state, one));
+      const steps: Step[] = [];
+      if (keep !== undefined) steps.push({ type: "setSchedule", uuids, keep });
+      if (journal !== undefined)
+        steps.push({ type: "setJournal", uuid, journal: journalRule(journal) });
+      await admin.submitAll(steps);
+      const schedules = await scheduleViews(admin, [name]);
+      return { schedules, journal: (await journalViews(admin, [name]))[0] };
     },
   }),
   "POST /v1/volumes/{name}/clone": route({

@@ -6,11 +6,12 @@ import {
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { apply } from "../../state/cluster-machine.ts";
-import type { Command } from "../../state/commands.ts";
 import { losesAccess } from "../../state/hosts/access-commands.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal, refusalOf } from "../admin/refusal.ts";
+import type { Step } from "../admin/one-change.ts";
+import { Refusal } from "../admin/refusal.ts";
 import type { AttachGrant } from "../attach-protocol.ts";
+import { type GivenChap, hostAddition } from "../hosts/chap-fields.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { grantOwner, sealIvBytes, sealSecret } from "../secret-seal.ts";
 import { checkUse } from "./volume-use.ts";
@@ -37,6 +38,8 @@ interface Allowance {
   readonly exclusive?: boolean | undefined;
   readonly readOnly?: boolean | undefined;
   readonly secret?: string | undefined;
+  /** Adds the host with these credentials, in the same change. */
+  readonly chap?: GivenChap | undefined;
   readonly note?: string | undefined;
   readonly hostProject?: string | undefined;
   readonly ifAccessVersion?: number | undefined;
@@ -45,7 +48,7 @@ interface Allowance {
 export async function allowVolume(
   admin: Admin,
   { name, to, ...terms }: Allowance,
-): Promise<Volume> {
+): Promise<Volume & { secret?: string | undefined }> {
   if (to === "everyone" || to === "loopback") {
     const [field] = Object.entries(terms).find(([, value]) => (value ?? false) !== false) ?? [];
     if (field !== undefined) throw new Refusal("invalid", `${field} needs a host, not ${to}`);
@@ -56,13 +59,14 @@ export async function allowVolume(
   const { lun = null, exclusive, readOnly, note, hostProject, ifAccessVersion } = terms;
   const secret = terms.secret === undefined ? undefined : sealed(admin, uuid, to, terms.secret);
   const grant = { initiator: to, lun, exclusive, readOnly, secret, note, ifAccessVersion };
-  const command = admin.scoped({ type: "allowVolume", name: uuid, hostProject, ...grant } as const);
-  if (!terms.force) await checkSessions(admin, uuid, command);
-  const result = await admin.node.control.submit(command, admin.requester.caller?.by);
-  if (!result.ok && result.fault.code !== "no_change") throw refusalOf(result.fault);
+  const added = terms.chap && hostAddition(admin, to, terms.chap, hostProject);
+  const allow = { type: "allowVolume", name: uuid, hostProject, ...grant } as const;
+  const steps = added ? [added.step, allow] : [allow];
+  if (!terms.force) await checkSessions(admin, uuid, steps);
+  await admin.submitAll(steps);
   // Such a grant ends the host's earlier access. After the wait, every brick knows its secret, too.
   if (exclusive || readOnly || secret) await awaitFence(admin, uuid);
-  return admin.showVolume(uuid);
+  return { ...(await admin.showVolume(uuid)), secret: added?.secret };
 }
 
 function sealed({ clusterSecret, deps }: Admin, uuid: string, host: string, secret: string) {
@@ -87,7 +91,7 @@ export async function denyVolume(
     to === "everyone"
       ? ({ type: "openVolume", name: uuid, open: false } as const)
       : ({ type: "denyVolume", name: uuid, initiator: to, ifAccessVersion } as const);
-  if (!force) await checkSessions(admin, uuid, command);
+  if (!force) await checkSessions(admin, uuid, [command]);
   if (to === "everyone") return admin.changeVolume(command);
   try {
     await admin.submit(command);
@@ -100,23 +104,38 @@ export async function denyVolume(
   return admin.showVolume(uuid);
 }
 
-/** Refuses a command that would take the volume from a host that is logged in. */
-async function checkSessions(admin: Admin, uuid: string, command: Command): Promise<void> {
+/** Ends all grants of a host, and removes it. A host that has only grants has no record. */
+export async function removeHostWithGrants(admin: Admin, host: string, force: boolean) {
+  const { volumes, initiators } = await admin.fresh();
+  const denials = Object.values(volumes)
+    .filter(({ access }) => access[host] !== undefined)
+    .map(({ uuid }) => ({ type: "denyVolume", name: uuid, initiator: host }) as const);
+  for (const denial of force ? [] : denials) await checkSessions(admin, denial.name, [denial]);
+  const hasOnlyGrants = denials.length > 0 && initiators[host] === undefined;
+  const removal = { type: "removeInitiator", name: host } as const;
+  await admin.submitAll(hasOnlyGrants ? denials : [...denials, removal]);
+  const advice = `deny it to ${host} again`;
+  await Promise.all(denials.map(({ name }) => awaitFence(admin, name, advice)));
+  return {};
+}
+
+/** Refuses a change that would take the volume from a host that is logged in. */
+async function checkSessions(admin: Admin, uuid: string, steps: readonly Step[]): Promise<void> {
   const volume = admin.volume(uuid);
   const before = admin.node.control.state();
-  const { state: after } = apply(before, admin.scoped(command));
+  const { state: after } = apply(before, admin.scoped({ type: "batch", steps } as const));
   const loses = (host: string) => losesAccess(before, after, uuid, host);
   // Most grants take nothing from anybody, and need not wait for bricks. "" is any unlisted host.
-  if (!loses("") && !("initiator" in command && loses(command.initiator))) return;
+  if (!loses("") && !steps.some((step) => "initiator" in step && loses(step.initiator))) return;
   await checkUse(admin.node, "change the access to", volume, false, loses);
 }
 
 /** Waits until no command can take effect whose grant ended before this call. */
-async function awaitFence(admin: Admin, uuid: string): Promise<void> {
+async function awaitFence(admin: Admin, uuid: string, advice = "repeat the call"): Promise<void> {
   // The leader may answer before this brick has the entry, and `settle` would await an older fence.
   const { name } = await admin.freshVolume(uuid);
   if (await admin.node.volumes.units.settle(uuid, fenceMsMax)) return;
-  const message = `the access to volume ${name} is changed, but earlier commands may still be in flight; repeat the call before another host uses the volume`;
+  const message = `the access to volume ${name} is changed, but earlier commands may still be in flight; ${advice} before another host uses the volume`;
   throw new Refusal("unavailable", message);
 }
 

@@ -1,4 +1,5 @@
 import { volumeCalled, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
 import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
 import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { codeOf, offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
@@ -11,6 +12,7 @@ import { missingSchedules } from "../../state/schedules/coverage.ts";
 import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
 import { encryptedNotCompressed } from "../../state/volumes/volume-commands.ts";
 import type { Admin } from "../admin/admin.ts";
+import type { Step } from "../admin/one-change.ts";
 import { Refusal, refusalOf, replyOf, unwrap } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { checkUse } from "./volume-use.ts";
@@ -20,7 +22,7 @@ import { checkUse } from "./volume-use.ts";
 /** How much a shrink unmaps at a time. */
 const stepBytesMax = 64 * GiB;
 
-type NewVolume = Omit<CommandOf<"createVolume">, "type" | "degradedWrites" | "keyDomain">;
+export type NewVolume = Omit<CommandOf<"createVolume">, "type" | "degradedWrites" | "keyDomain">;
 
 export interface ProtectionRequest {
   copies?: number | undefined;
@@ -47,26 +49,33 @@ export function protectionAskedFor(
   throw new Refusal("invalid", message);
 }
 
-/** Creates a volume. A retry with the same uuid and values returns the volume already created. */
+/**
+ * Creates a volume, in one change with the steps `before` and `after` it. A retry with the same
+ * uuid and values returns the volume already created.
+ */
 export async function createVolume(
   admin: Admin,
   wanted: NewVolume,
   encrypt: boolean,
-): Promise<Volume> {
+  { before = [], after = [] }: { before?: readonly Step[]; after?: readonly Step[] } = {},
+): Promise<{ volume: Volume; isRepeat: boolean }> {
   const { name, uuid, sizeBytes, copies, compress, project, labels } = wanted;
   const wrong = wrongVolumeSize(sizeBytes);
   if (wrong !== null) throw new Refusal("invalid", wrong);
   if (encrypt && compress) throw new Refusal("invalid", encryptedNotCompressed);
+  const creation = { type: "createVolume", ...wanted, degradedWrites: true } as const;
   const made = await replyOf(async () => {
-    const key = encrypt && { keyDomain: await newKey(admin, wanted) };
-    await admin.submit({ type: "createVolume", ...wanted, degradedWrites: true, ...key });
-    return admin.showEmptyVolume(uuid);
+    const plain = [...before, creation, ...after];
+    const key = encrypt && { keyDomain: await newKey(admin, wanted, plain) };
+    await admin.submitAll([...before, { ...creation, ...key }, ...after]);
+    return { volume: await admin.showEmptyVolume(uuid), isRepeat: false };
   });
   if (made.ok || made.fault.code !== "exists") return unwrap(made);
   const code = offeredCodeOf(wanted);
   const expected = { sizeBytes, copies, code, compress: compress || undefined, project };
   const same = { ...expected, encrypted: encrypt, ...limitsAsked(wanted.limits) };
-  return (await madeBefore(admin, { name, uuid, labels }, same)) ?? unwrap(made);
+  const volume = await madeBefore(admin, { name, uuid, labels }, same);
+  return volume === null ? unwrap(made) : { volume, isRepeat: true };
 }
 
 /** Refuses a new volume whose labels demand a schedule that it would not get. */
@@ -120,16 +129,18 @@ export function uuidTaken({ name, uuid }: Volume, difference: string): Refusal {
 }
 
 /** Creates an encryption key for the volume on enough bricks, and returns the key's id. */
-async function newKey(admin: Admin, wanted: NewVolume): Promise<number> {
+async function newKey(admin: Admin, wanted: NewVolume, steps: readonly Step[]): Promise<number> {
   const { name, uuid, copies } = wanted;
   if (volumeNamed(await admin.fresh(), name) !== undefined) {
     throw new Refusal("exists", `there is a volume ${name} already`);
   }
   // An unused key stays for a minute, so none is made for a volume that will be refused.
-  const command = admin.scoped({ type: "createVolume", ...wanted, degradedWrites: true } as const);
+  const command = admin.scoped({ type: "batch", steps } as const);
   const tried = previewCommand(admin.node.control.state(), command);
   if (!tried.ok) throw refusalOf(tried.fault);
-  const made = await admin.node.keys.make(uuid, copies, admin.project ?? wanted.project);
+  // The volume's project may come with the same change.
+  const project = own(admin.state.projects, admin.project ?? wanted.project ?? "")?.name;
+  const made = await admin.node.keys.make(uuid, copies, project);
   if (made.ok) return made.domain;
   throw new Refusal("unavailable", `cannot create volume ${name} encrypted: ${made.reason}`);
 }

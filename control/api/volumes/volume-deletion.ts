@@ -5,10 +5,12 @@ import {
   volumeCalled,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
+import type { Labels } from "../../../brick/cluster/records/labels.ts";
 import { isRetired } from "../../../brick/crypt/key-domains.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { keepDeletedMs } from "../../state/volumes/deletion-commands.ts";
 import type { Admin } from "../admin/admin.ts";
+import type { Step } from "../admin/one-change.ts";
 import { onlyMatch, Refusal } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { checkUse } from "./volume-use.ts";
@@ -76,7 +78,12 @@ export async function untilKeysAreGone(admin: Admin, volumes: readonly VolumeRec
 }
 
 /** Restores a deleted volume, by its name or uuid. */
-export async function undeleteVolume(admin: Admin, given: string, as?: string): Promise<Volume> {
+export async function undeleteVolume(
+  admin: Admin,
+  given: string,
+  as?: string,
+  set?: Labels,
+): Promise<Volume> {
   const state = await admin.fresh();
   const volume = chosenDeleted(state, given);
   const name = as ?? volume.name;
@@ -84,7 +91,12 @@ export async function undeleteVolume(admin: Admin, given: string, as?: string): 
     const message = `cannot restore volume ${name}: another volume has that name now; give a new one with --as`;
     throw new Refusal("exists", message);
   }
-  return admin.changeVolume({ type: "restoreVolume", uuid: volume.uuid, name });
+  const { uuid } = volume;
+  await admin.submitAll([
+    { type: "restoreVolume", uuid, name },
+    ...(set ? [{ type: "labelVolume", name: uuid, set, remove: [] } satisfies Step] : []),
+  ]);
+  return admin.showVolume(uuid);
 }
 
 function chosenDeleted(state: ClusterState, given: string): DeletedVolume {

@@ -2,7 +2,9 @@ import { z } from "zod";
 import { hasLabel } from "../../../brick/cluster/records/labels.ts";
 import { volumeBytesMax, volumeBytesStep } from "../../../brick/sizes.ts";
 import { accessVersion, grantNote, initiatorName, lun } from "../../state/hosts/access-schema.ts";
+import { limitsOfEach } from "../../state/limits/limits.ts";
 import { lastingSnapshots } from "../../state/snapshots/snapshot-commands.ts";
+import { keepRule } from "../../state/snapshots/snapshot-schema.ts";
 import {
   bandwidthLimit,
   clientId,
@@ -22,6 +24,7 @@ import { route } from "../admin/route.ts";
 import { deletedVolumeViews, volumeViews } from "../admin/views.ts";
 import { attachGrant, attachTokenText } from "../attach-protocol.ts";
 import { chapSecret } from "../chap-secret.ts";
+import { chapField, hostName, madeSecret } from "../hosts/chap-fields.ts";
 import { deletedVolume, history, protection, volume } from "../resources/cluster-resources.ts";
 import { about, brickNumber, count, listOf, tokenMinutes } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
@@ -30,12 +33,12 @@ import { labelFilter, labelsField } from "./label-fields.ts";
 import { protections } from "./protections.ts";
 import { allowVolume, attachGrantOf, denyVolume } from "./volume-access.ts";
 import {
-  createVolume,
   protectionAskedFor,
   renameVolume,
   requireSchedules,
   resizeVolume,
 } from "./volume-changes.ts";
+import { createEquippedVolume } from "./volume-creation.ts";
 import { deleteVolume, destroyVolume, undeleteVolume } from "./volume-deletion.ts";
 
 const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volumeBytesMax}`);
@@ -58,6 +61,7 @@ export const loopbackField = about(
 );
 
 export const limitsField = about(ioLimits.optional(), "its limits on IOPS and bandwidth");
+const volumeWithSecret = volume.and(z.object({ secret: madeSecret }));
 const limitInput = {
   iops: about(iopsLimit.optional(), "commands a second, at least 100; 0: no limit; absent: as is"),
   bytesPerSecond: about(bandwidthLimit.optional(), "at least 8 MiB; 0: no limit; absent: as is"),
@@ -101,7 +105,7 @@ export const volumeRoutes = {
     },
   }),
   "POST /v1/volumes": route({
-    summary: "Create a thin volume",
+    summary: "Create a thin volume, with its snapshot schedule and its hosts",
     role: "operator",
     forProjects: true,
     commands: ["volume create", "volume import"],
@@ -114,9 +118,17 @@ export const volumeRoutes = {
       labels: labelsField,
       project: projectField,
       loopback: loopbackField,
+      keep: about(keepRule.optional(), "take snapshots on a schedule, with this retention"),
+      hosts: about(
+        z.array(hostName).max(limitsOfEach.grants.max).optional(),
+        "the iSCSI names of known hosts that may use it",
+      ),
+      newHost: about(hostName.optional(), "the iSCSI name of a host to add, which may use it"),
+      chap: about(chapField.optional(), "the credentials of the new host"),
       uuid: uuidField,
     }),
-    reply: volume,
+    needs: { chap: "newHost" },
+    reply: volumeWithSecret,
     act: async (admin, input) => {
       const { name, sizeBytes, encrypt, uuid = admin.newId(), project = admin.project } = input;
       const { copies = copiesDefault, ...form } = protectionAskedFor(input);
@@ -124,7 +136,7 @@ export const volumeRoutes = {
       const notes = { limits: input.limits, labels: input.labels };
       const wanted = { name, sizeBytes, copies, ...form, uuid, ...access, ...notes };
       await requireSchedules(admin, wanted, encrypt);
-      return createVolume(admin, wanted, encrypt);
+      return createEquippedVolume(admin, wanted, encrypt, input);
     },
   }),
   "GET /v1/codes": route({
@@ -241,7 +253,7 @@ export const volumeRoutes = {
     summary: "Set or remove labels of a volume; the others stay",
     role: "operator",
     forProjects: true,
-    commands: ["volume label", "claim undelete"],
+    commands: ["volume label"],
     input: z.object({
       name,
       set: labelsField,
@@ -304,9 +316,10 @@ export const volumeRoutes = {
     input: z.object({
       volume: name,
       as: about(name.optional(), "a new name, if another volume has the old one"),
+      labels: about(labelsField, "labels to set on it; the others stay"),
     }),
     reply: volume,
-    act: (admin, { volume, as }) => undeleteVolume(admin, volume, as),
+    act: (admin, { volume, as, labels }) => undeleteVolume(admin, volume, as, labels),
   }),
   "POST /v1/deleted-volumes/{volume}/destroy": route({
     summary: "Destroy a deleted volume for good, by its name or UUID",
@@ -328,7 +341,7 @@ export const volumeRoutes = {
     input: z.object({
       name,
       to: about(
-        z.union([z.enum(["everyone", "loopback"]), initiatorName]),
+        z.union([z.enum(["everyone", "loopback"]), hostName]),
         "a host's iSCSI name; everyone; or loopback: hosts on this machine",
       ),
       lun: about(lun.optional(), "the host also sees it as this LUN of the common target"),
@@ -341,12 +354,14 @@ export const volumeRoutes = {
         chapSecret.optional(),
         "the CHAP secret of this grant alone; the host need not be known",
       ),
+      chap: about(chapField.optional(), "add the host, with these credentials"),
       note: about(grantNote.optional(), "shown with the grant; not secret"),
       hostProject: about(projectName.optional(), "needed for a host of another project"),
       ifAccessVersion,
       force: forceField,
     }),
-    reply: volume,
+    excludes: { chap: "secret" },
+    reply: volumeWithSecret,
     act: allowVolume,
   }),
   "GET /v1/volumes/{name}/portals": route({

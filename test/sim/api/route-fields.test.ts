@@ -106,6 +106,10 @@ const samples: readonly (readonly [fields: RegExp, ...values: unknown[]])[] = [
   [/^limits$/, { iops: 500 }],
   [/^selector$/, { label: "tier" }],
   [/^keep$/, { weekly: 2 }],
+  [/^journal$/, { windowSeconds: 7200 }],
+  [/^replaces$/, { selector: {}, repository: await world.complete(operator.repository()) }],
+  [/^newHost$/, "iqn.2026-11.example:new"],
+  [/^hosts$/, [await world.complete(operator.host())]],
   [/^at$/, timeOf(nowMs)],
   [/^mode$/, "remote-sync"],
   [/^fec$/, { dataPackets: 4, repairPackets: 2 }],
@@ -129,7 +133,7 @@ function sampleOf({ route, field, schema, place }: (typeof allFields)[number]): 
 
 /** Fields that only matter when something is in the way, or when there is something to remove. */
 const conditional =
-  /(?:^POST .v1.volumes\S+ force|restore force|resize acceptLoss|disconnect|upgrade allowPause|cancel volumes|mirrors\S+ remove)$/;
+  /(?:^POST .v1.volumes\S+ force|restore force|resize acceptLoss|disconnect|upgrade allowPause|cancel volumes|hosts\S+ (?:deny|force)|api-tokens replace|mirrors\S+ remove)$/;
 
 const knownOrders = new Map<string, string>();
 

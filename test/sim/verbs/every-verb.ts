@@ -120,6 +120,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/schedules": schedule,
   "GET /v1/journals": none,
   "POST /v1/volumes/{name}/journal": ofVolume({ windowSeconds: 3600, everySeconds: 10 }),
+  "POST /v1/volumes/{name}/retention": ofVolume({ keep, journal: { windowSeconds: 3600 } }),
   "POST /v1/volumes/{name}/clone": [
     async (has) => {
       const { name, volume } = await has.snapshot();
