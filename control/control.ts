@@ -106,7 +106,10 @@ export class Control {
     this.timing = { ...defaultTiming, ...options.timing };
     const raft = () => this.#raft;
     const self = { brick: superblock.brick, boot: superblock.boot };
-    const timeMs = () => this.#leadership?.timeMs() ?? 0;
+    const times = {
+      timeMs: () => this.#leadership?.timeMs() ?? 0,
+      dateMs: () => this.#leadership?.dateMs() ?? null,
+    };
     this.#proposals = new Proposals(platform, raft);
     const proposals = this.#proposals;
     const refusal = (id: CommandId, command: Command) => {
@@ -115,7 +118,7 @@ export class Control {
       if (message !== null) return { code: "not_now", message } as const;
       return earlyRefusal(this.state(), id, command);
     };
-    this.#submitter = new Submitter({ platform, calls, self, raft, proposals, timeMs, refusal });
+    this.#submitter = new Submitter({ platform, calls, self, raft, proposals, ...times, refusal });
     this.#recoveries = new Recoveries({
       platform,
       calls,

@@ -4,7 +4,7 @@ import { pauseFor } from "../brick/platform/pause.ts";
 import type { Platform, TimerHandle } from "../brick/platform/platform.ts";
 import { smallClusterBricksMax } from "../brick/rpc/relay.ts";
 import type { BrickNumber } from "../brick/sizes.ts";
-import { ClusterClock } from "./membership/cluster-clock.ts";
+import { ClusterClock, dateSlackMs } from "./membership/cluster-clock.ts";
 import { Impairments } from "./membership/impairments.ts";
 import type { Keepalive, KeepaliveAnswer } from "./membership/keepalive.ts";
 import {
@@ -136,6 +136,7 @@ export class Leadership {
       platform: deps.platform,
       state: () => deps.state(),
       timeMs: () => this.timeMs(),
+      dateMs: () => this.dateMs(),
       changed: () => changedVolumes(this.#tracker, deps.state()),
       decide: (command) => this.#propose(command),
       takeSnapshot: deps.takeSnapshot,
@@ -153,7 +154,8 @@ export class Leadership {
     await this.#removeExpelled();
     if (this.#ended) return;
     const { self, raft, state } = this.#deps;
-    const begun = { atMs: state().clusterTimeMs, nowMs: this.#nowMs() };
+    const { clusterTimeMs: atMs, wallTimeMs: dateMs, bricks } = state();
+    const begun = { atMs, dateMs, nowMs: this.#nowMs(), isAlone: Object.keys(bricks).length === 1 };
     this.#clusterTime = new ClusterClock(self.brick, () => raft().members().voters, begun);
     // Commit one command, so that the state records the new leader even if nothing else changes.
     void this.#deps.decide({ type: "advanceTime", toMs: this.timeMs() });
@@ -185,6 +187,13 @@ export class Leadership {
     return this.#clusterTime.timeMs(this.#nowMs());
   }
 
+  /** The cluster's date, by the clocks of all bricks; null while unknown. */
+  dateMs(): number | null {
+    const nowMs = this.#nowMs();
+    if (!this.#clusterTime?.isDateKnown(nowMs)) return null;
+    return this.#clusterTime.dateMs(nowMs, this.#deps.platform.clock.wallMs());
+  }
+
   #nowMs(): number {
     return this.#deps.platform.clock.nowMs();
   }
@@ -213,6 +222,8 @@ export class Leadership {
     if (mismatch !== null) {
       return answer(refusal(mismatchCode(this.#deps.state(), from, keepalive), mismatch));
     }
+    const { wallMs = this.#deps.platform.clock.wallMs() } = keepalive;
+    this.#clusterTime.noteDate(from, wallMs, this.#nowMs());
     const keptDown = this.#impairments.hear(this.#deps.state(), from, keepalive, this.#nowMs());
     if (keptDown !== null) return answer(refusal(keptDown.code, keptDown.message));
     const { reportsVersion } = this.#tracker;
@@ -391,7 +402,9 @@ export class Leadership {
     });
     if (gc !== null) this.#propose(gc);
     const toMs = this.timeMs();
-    if (shouldCommitTime(state, toMs)) this.#propose({ type: "advanceTime", toMs });
+    // A leader stamps its first commands with its own date, which may have been ahead.
+    const isAhead = state.wallTimeMs > (this.dateMs() ?? Infinity) + dateSlackMs;
+    if (isAhead || shouldCommitTime(state, toMs)) this.#propose({ type: "advanceTime", toMs });
     this.wake();
   }
 

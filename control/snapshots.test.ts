@@ -25,6 +25,7 @@ class KeeperScene extends SnapshotScene {
     platform: new SimWorld(1).platform(1),
     state: () => this.state,
     timeMs: () => this.state.clusterTimeMs,
+    dateMs: () => this.state.wallTimeMs,
     changed: () => new Set(),
     decide: async (command) => this.run(command).ok,
     takeSnapshot: async () => snapshotNotTaken,

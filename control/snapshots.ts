@@ -34,6 +34,8 @@ interface SnapshotKeeperDeps {
   state(): ClusterState;
   /** The cluster's time by the leader's clock. */
   timeMs(): number;
+  /** The cluster's date; null while it is unknown. */
+  dateMs(): number | null;
   /** Volumes that were changed since their newest recovery point, by uuid. */
   changed(): ReadonlySet<string>;
   /** Commits a command, unless it would be refused. */
@@ -81,13 +83,15 @@ export class SnapshotKeeper {
 
   /** Takes and deletes the automatic snapshots that are due. Call it about once a second. */
   review(): void {
-    const { decide, platform, timeMs } = this.#deps;
+    const { decide, platform, timeMs, dateMs } = this.#deps;
     const state = this.#deps.state();
     for (const command of abandonedSnapshots(state, timeMs())) decide(command);
+    const wallMs = dateMs();
+    if (wallMs === null) return;
     // Backups come first, because tenants can keep every turn busy with their schedules.
-    this.#followBackups(state);
-    this.#followSelectors(state);
-    this.#followSchedules(state);
+    this.#followBackups(state, wallMs);
+    this.#followSelectors(state, wallMs);
+    for (const due of snapshotsDue(state, wallMs)) this.#takeScheduled(due, takesMax);
     this.#followJournals(state);
     this.#makeSpace(state);
     this.#trimJournals(state);
@@ -110,15 +114,10 @@ export class SnapshotKeeper {
     if (givenUp.length > 0) decide({ type: "deleteSnapshots", ids: givenUp, why: "space" });
   }
 
-  #followSchedules(state: ClusterState): void {
-    const wallMs = this.#deps.platform.clock.wallMs();
-    for (const due of snapshotsDue(state, wallMs)) this.#takeScheduled(due, takesMax);
-  }
-
-  #followSelectors(state: ClusterState): void {
-    const { clock, prng } = this.#deps.platform;
-    for (const command of periodsDue(state, clock.wallMs())) this.#deps.decide(command);
-    const queued = queuedSnapshots(state, clock.wallMs());
+  #followSelectors(state: ClusterState, wallMs: number): void {
+    const { prng } = this.#deps.platform;
+    for (const command of periodsDue(state, wallMs)) this.#deps.decide(command);
+    const queued = queuedSnapshots(state, wallMs);
     if (queued.length === 0) return;
     // The start is random, so that many volumes that keep failing cannot take every turn.
     const first = Math.floor(prng.unit() * queued.length);
@@ -140,9 +139,8 @@ export class SnapshotKeeper {
   }
 
   /** Starts the backup runs that are due, and takes the snapshots that they need. */
-  #followBackups(state: ClusterState): void {
+  #followBackups(state: ClusterState, wallMs: number): void {
     const { decide, platform } = this.#deps;
-    const wallMs = platform.clock.wallMs();
     for (const due of backupsToBegin(state, wallMs)) {
       const [id, snapshot] = [this.#newId(), this.#newId()];
       decide({ type: "beginBackup", id, snapshot, ...due, scheduled: true });

@@ -7,12 +7,28 @@ import type { BrickNumber } from "../../brick/sizes.ts";
  * Each keepalive has a reading of its sender's clock. So the leader lets the time advance only as
  * far as the clocks of a majority of the voters have. The state machine sees nothing but the stamp,
  * and stays deterministic. When in doubt the time is late, which only keeps things longer.
+ *
+ * Schedules and the labels of snapshots and recovery points need the date as well. Each keepalive
+ * has its sender's, and the cluster's date is their median, so one wrong clock decides nothing.
  */
 
 /** How far the time may be ahead of the voters' last readings: a few rounds of keepalives. */
 export const unconfirmedMsMax = 2000;
 /** How far a reading may be behind the majority's. It exceeds the usual delay of a keepalive. */
 const laggingMsMax = 1000;
+/** A brick's date counts for this long. A new leader waits as long for the first one. */
+const dateLifeMs = 5000;
+/** Dates this close agree. The leader's is then the best, since no network has delayed it. */
+export const dateSlackMs = 3000;
+
+interface Beginning {
+  /** The cluster's time and date by its last command. */
+  readonly atMs: number;
+  readonly dateMs: number;
+  readonly nowMs: number;
+  /** True if the cluster has no other brick. */
+  readonly isAlone: boolean;
+}
 
 interface Reading {
   readonly boot: number;
@@ -27,19 +43,20 @@ export class ClusterClock {
   readonly #self: BrickNumber;
   readonly #voters: () => readonly BrickNumber[];
   readonly #readings = new Map<BrickNumber, Reading>();
-  readonly #begun: { readonly atMs: number; readonly nowMs: number };
+  readonly #begun: Beginning;
   /** The latest time that a majority has confirmed. */
   #confirmedMs: number;
+  /** The other bricks' dates minus the leader's clock, and when they came. */
+  readonly #dates = new Map<BrickNumber, { readonly offsetMs: number; readonly heardMs: number }>();
+  /** The last date that several bricks have decided, minus the leader's clock. */
+  #agreedOffsetMs: number;
 
-  constructor(
-    self: BrickNumber,
-    voters: () => readonly BrickNumber[],
-    begun: { readonly atMs: number; readonly nowMs: number },
-  ) {
+  constructor(self: BrickNumber, voters: () => readonly BrickNumber[], begun: Beginning) {
     this.#self = self;
     this.#voters = voters;
     this.#begun = begun;
     this.#confirmedMs = begun.atMs;
+    this.#agreedOffsetMs = begun.dateMs - begun.nowMs;
   }
 
   /** Notes that a brick's clock read `sentMs`. */
@@ -63,5 +80,26 @@ export class ClusterClock {
     const majorityMs = readings[Math.floor(readings.length / 2)] ?? 0;
     this.#confirmedMs = Math.max(this.#confirmedMs, majorityMs);
     return Math.floor(Math.min(ownMs, this.#confirmedMs + unconfirmedMsMax));
+  }
+
+  noteDate(brick: BrickNumber, wallMs: number, nowMs: number): void {
+    if (brick !== this.#self) this.#dates.set(brick, { offsetMs: wallMs - nowMs, heardMs: nowMs });
+  }
+
+  /** False while a new leader has only its own date, and expects others. */
+  isDateKnown(nowMs: number): boolean {
+    return this.#begun.isAlone || this.#dates.size > 0 || nowMs - this.#begun.nowMs >= dateLifeMs;
+  }
+
+  /** The cluster's date. `wallMs` is the leader's own. */
+  dateMs(nowMs: number, wallMs: number): number {
+    const others = [...this.#dates.values()].filter(({ heardMs }) => nowMs - heardMs < dateLifeMs);
+    if (others.length === 0) return wallMs;
+    const dates = [wallMs, ...others.map(({ offsetMs }) => nowMs + offsetMs)].sort((a, b) => a - b);
+    const [earlyMs, lateMs] = [dates[(dates.length - 1) >> 1]!, dates[dates.length >> 1]!];
+    // Of two dates in the middle the earlier one counts, unless the cluster is past it already.
+    const medianMs = earlyMs >= nowMs + this.#agreedOffsetMs - dateSlackMs ? earlyMs : lateMs;
+    this.#agreedOffsetMs = medianMs - nowMs;
+    return Math.abs(wallMs - medianMs) <= dateSlackMs ? wallMs : Math.floor(medianMs);
   }
 }

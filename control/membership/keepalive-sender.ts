@@ -13,8 +13,8 @@ interface KeepaliveDeps {
   platform: Platform;
   calls: Calls;
   timing: MembershipTiming;
-  /** Builds the keepalive, except for `sentMs`. */
-  compose(): Omit<Keepalive, "sentMs">;
+  /** Builds the keepalive, except for the readings of the clock. */
+  compose(): Omit<Keepalive, "sentMs" | "wallMs">;
   leader(): BrickNumber;
   peers(): readonly BrickNumber[];
   onAnswer(answer: Exclude<KeepaliveAnswer, { type: "elsewhere" }>): void;
@@ -69,7 +69,8 @@ export class KeepaliveSender {
     const to = this.#target();
     if (to === 0) return;
     this.#sentAtMs = platform.clock.nowMs();
-    const body = keepaliveMessage.request.encode({ ...compose(), sentMs: this.#sentAtMs });
+    const times = { sentMs: this.#sentAtMs, wallMs: platform.clock.wallMs() };
+    const body = keepaliveMessage.request.encode({ ...compose(), ...times });
     calls.call(to, keepaliveMessage, body, timing.leaseMs, (reply) => {
       if (this.#closed) return;
       const answer = reply.ok ? reply.read(keepaliveMessage.reply) : null;

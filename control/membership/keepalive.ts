@@ -36,6 +36,8 @@ const keepalive = z.object({
   incarnation: text,
   /** The sender's clock at sending, echoed in the answer. */
   sentMs: z.number(),
+  /** The sender's date at sending. */
+  wallMs: z.number().optional(),
   peerAddress: text,
   portalAddress: text,
   apiAddress: text,

@@ -55,6 +55,8 @@ interface SubmitterDeps {
   readonly proposals: Proposals;
   /** The leader's estimate of the cluster's time; 0 when it has none. */
   timeMs(): number;
+  /** The cluster's date; null while a new leader has only its own. */
+  dateMs(): number | null;
   /** Why the command must not be proposed now, or null if it may be. */
   refusal(id: CommandId, command: Command): CommandFault | null;
 }
@@ -179,20 +181,25 @@ export class Submitter {
     const timeMs = this.#deps.timeMs();
     // The time is 0 until a new leader has applied all earlier commits. Make the sender retry.
     if (timeMs === 0) return { type: "elsewhere", leader: 0 };
+    // This command dates a snapshot or recovery point for good.
+    if (command.type === "endSnapshot" && this.#deps.dateMs() === null) {
+      return { type: "elsewhere", leader: 0 };
+    }
     const refusal = this.#deps.refusal(id, command);
     if (refusal !== null) return { type: "result", result: { ok: false, fault: refusal } };
     const result = await this.#propose(id, timeMs, command, by);
     return result === null ? { type: "elsewhere", leader: 0 } : { type: "result", result };
   }
 
-  /** Proposes as the leader. The wall-clock time and the leader's number are for the event log. */
+  /** Proposes as the leader. Its number is for the event log. */
   #propose(
     id: CommandId,
     timeMs: number,
     command: Command,
     by?: string,
   ): Promise<CommandResult | null> {
-    const wallMs = Math.max(0, Math.floor(this.#deps.platform.clock.wallMs()));
+    const dateMs = this.#deps.dateMs() ?? this.#deps.platform.clock.wallMs();
+    const wallMs = Math.max(0, Math.floor(dateMs));
     const leader = this.#deps.self.brick;
     const asked = by === undefined ? {} : { by };
     return this.#deps.proposals.propose({ id, timeMs, wallMs, leader, ...asked, command });
