@@ -2,7 +2,7 @@ import type { UnitRecord } from "../logical-unit/unit-record.ts";
 import type { BrickNumber } from "../sizes.ts";
 import type { BrickCondition, BrickHealth, SpacePressure } from "./brick-reports.ts";
 import type { Flattening } from "./flattening.ts";
-import type { OrphanedSession } from "./orphans.ts";
+import type { SessionTables } from "./holders.ts";
 import type { Accounts, CertificateRecord, JoinTokenRecord } from "./records/accounts.ts";
 import type {
   BackedUpRecord,
@@ -38,7 +38,7 @@ import type { SiteRecord, SiteTokenRecord } from "./records/sites.ts";
  * what. Raft replicates that state to every brick, as plain JSON. It is immutable: each command
  * (control/state/cluster-machine.ts) makes a new value that shares the unchanged parts.
  */
-export interface ClusterState {
+export interface ClusterState extends SessionTables {
   /** 32 hex digits, made by `endisk init`. */
   readonly clusterId: string;
   /** Counts applied commands; a larger version is newer. */
@@ -93,8 +93,6 @@ export interface ClusterState {
   readonly attachTokens: { readonly [id: string]: AttachTokenRecord };
   /** The results of checks for lost data. Absent if no loss was ever suspected. */
   readonly lossChecks?: LossChecksRecord;
-  /** iSCSI sessions whose volume was deleted or renamed while they used it, oldest first. */
-  readonly orphans: readonly OrphanedSession[];
   readonly branchNext: number;
   /** The merges that shorten long chains of clones. Absent if none is in progress. */
   readonly flattenings?: readonly Flattening[];

@@ -33,6 +33,7 @@ const levelOf = {
   spareForWrites: 2,
   rebalancingForRepair: 2,
   extraUndoSnapshots: 2,
+  holders: 2,
   keptHistory: 2,
   batches: 2,
 } as const;
@@ -48,6 +49,9 @@ export const ownLevels: FeatureLevels = {
   messages: new Map(),
   commands: new Map([
     ["batch", levelOf.batches],
+    ["noteSessions", levelOf.holders],
+    ["fenceHolders", levelOf.holders],
+    ["forgetHost", levelOf.holders],
     ["skipShards", levelOf.skippedShards],
     ["fenceSiteBricks", levelOf.siteFencing],
     ["noteFallback", levelOf.fallback],

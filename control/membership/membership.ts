@@ -316,7 +316,8 @@ export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boo
   const offers = Object.values(state.sites)
     .flatMap((site) => Object.values(site.offers ?? {}))
     .filter(({ expiresMs }) => expiresMs > clusterTimeMs);
-  const tables = [deleted, orphans, pendingKeys, state.attachTokens, state.joinTokens, offers];
+  const expiring = orphans.flatMap(({ expiresMs }) => (expiresMs ? { expiresMs } : []));
+  const tables = [deleted, expiring, pendingKeys, state.attachTokens, state.joinTokens, offers];
   const ending = tables.flatMap((table) => Object.values<{ expiresMs: number }>(table));
   if (sinceMs >= slowTimeStepMs && (ending.length > 0 || countsTime(state))) return true;
   // Commit at once when a deadline has passed, because only committed time expires records.

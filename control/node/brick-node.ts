@@ -65,6 +65,7 @@ import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts
 import { CertificateKeeper } from "./certificate-keeper.ts";
 import type { DiskReport } from "./disk-report.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
+import { HoldKeeper } from "./hold-keeper.ts";
 import { type Installation, serveRestart } from "./installed-build.ts";
 import { networkHealth, watchLinks } from "./network-watch.ts";
 import { PortWatch } from "./port-watch.ts";
@@ -181,7 +182,7 @@ export interface BrickNode
   readonly refill: Refill;
   readonly pins: PinnedCopies;
   readonly lossCheck: LossCheck;
-  /** Returns the initiator ports that use a volume at this brick's portal; null while unknown. */
+  /** For feature level 1: the initiator ports that use a volume here; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null;
   /** Returns the hosts that are logged in at this brick's portal. */
   hosts: ActivitySources["hosts"];
@@ -473,6 +474,7 @@ function startServices(
     keys,
     sites,
     volumes,
+    holds: new HoldKeeper({ ...deps, clock: platform.clock, boot: store.superblock.boot }),
     volumeMover: new VolumeMover({ ...deps, control, attachments: volumes.attachments }),
     mirrors,
     walk,

@@ -34,6 +34,9 @@ import {
   withoutExpiredTokens,
   withoutUsedJoinTokens,
 } from "./hosts/credential-commands.ts";
+import { holderCommands } from "./hosts/holder-commands.ts";
+import { withHoldersFollowing } from "./hosts/holder-fences.ts";
+import { withoutStaleOrphans } from "./hosts/orphans.ts";
 import { afterPowerLoss, unitCommands } from "./hosts/unit-commands.ts";
 import { exceededLimit } from "./limits/shares.ts";
 import { mirrorCommands } from "./mirrors/mirror-commands.ts";
@@ -59,11 +62,7 @@ import { scheduleCommands } from "./snapshots/schedule-commands.ts";
 import { snapshotCommands } from "./snapshots/snapshot-commands.ts";
 import { joinTokenUses } from "./values.ts";
 import { attachCommands } from "./volumes/attach-commands.ts";
-import {
-  deletionCommands,
-  withoutStaleOrphans,
-  withoutUnusedRecords,
-} from "./volumes/deletion-commands.ts";
+import { deletionCommands, withoutUnusedRecords } from "./volumes/deletion-commands.ts";
 import { keyCommands } from "./volumes/key-commands.ts";
 import { labelCommands } from "./volumes/label-commands.ts";
 import { limitCommands } from "./volumes/limit-commands.ts";
@@ -159,6 +158,7 @@ const singleCommands = {
   ...forceCommands,
   ...gcCommands,
   ...growthCommands,
+  ...holderCommands,
   ...journalCommands,
   ...keyCommands,
   ...labelCommands,
@@ -250,7 +250,7 @@ function finish(before: ClusterState, applied: Applied): Applied {
     return applied;
   }
   if (state === before) return applied;
-  const sound = withoutLostCopies(before, state);
+  const sound = withHoldersFollowing(before, withoutLostCopies(before, state));
   const tidy = before.snapshots === sound.snapshots ? sound : withoutUnusedRecords(sound);
   const writable = withBypasses(withSpareForWrites(tidy));
   const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, writable)));

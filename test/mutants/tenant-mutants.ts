@@ -61,9 +61,9 @@ export const tenantMutants: readonly Mutant[] = [
     },
     {
       name: "tenants: renames push out others' orphans",
-      file: "control/state/volumes/deletion-commands.ts",
-      text: "=> [project]",
-      instead: "=> []",
+      file: "control/state/hosts/orphans.ts",
+      text: ": [project];",
+      instead: ": [];",
       scenario: "a project that renames its volumes in use makes END forget only its own hosts",
     },
   ]),

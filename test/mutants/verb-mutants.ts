@@ -42,8 +42,8 @@ export const verbMutants: readonly Mutant[] = [
     {
       name: "the host of a renamed volume logs in to the next one of the old name",
       file: "control/state/volumes/deletion-commands.ts",
-      text: "  return done(withOrphans(renamed, volume, sessions));",
-      instead: "  return done(withOrphans(renamed, volume, sessions.slice(0, 0)));",
+      text: "  return done(withSessions(renamed, volume, sessions));",
+      instead: "  return done(withSessions(renamed, volume, sessions.slice(0, 0)));",
       scenario: "a session of a renamed volume cannot reach a new volume with the old name",
     },
   ]),

@@ -47,6 +47,7 @@ const selectorsOf = (isOfProjects: boolean) => (state: ClusterState) => {
   return new Map(usage.filter(([tenant]) => (tenant !== "") === isOfProjects));
 };
 const revoke = "revoke some with `endisk credential revoke`, or wait until they expire";
+const forget = "log some out, or run `endisk volume forget-host` for hosts that have stopped";
 const wait = "try again in a minute";
 
 export const limits = {
@@ -63,6 +64,7 @@ export const limits = {
   },
   journals: limit("journals", 1024, recordsIn("journals"), "turn some off"),
   hosts: limit("hosts", 8192, recordsIn("initiators")),
+  holders: limit("sessions that hold volumes", 65_536, recordsIn("holders"), forget),
   attachTokens: limit("attach tokens", 16_384, recordsIn("attachTokens"), revoke),
   pendingKeys: limit("keys that are being created", 256, recordsIn("pendingKeys"), wait),
   /** The other half of a Raft snapshot is for what is never refused, such as backups. */
@@ -96,6 +98,7 @@ assert(limits.backedUp.max >= 4 * limits.volumes.max);
 export const limitsOfEach = {
   snapshots: limit("snapshots of one volume", 1024, snapshotsByVolume, "delete some"),
   grants: limit("hosts of one volume", 256, grantsByVolume, "deny some"),
+  holders: limit("sessions that hold one volume", 1024, sessionsByVolume, forget),
   backedUpBytes: {
     ...limit("size of a volume with backups", backedUpBytesMax, backedUpSizes, "add a volume"),
     text: sizeText,
@@ -113,6 +116,12 @@ function snapshotsByVolume(state: ClusterState): Usage {
 function grantsByVolume(state: ClusterState): Usage {
   const volumes = volumesIn(state.volumes);
   return new Map(volumes.map(({ name, access }) => [`volume ${name}`, Object.keys(access).length]));
+}
+
+function sessionsByVolume(state: ClusterState): Usage {
+  const { records } = tallyOf(state, "holders");
+  const nameOf = (uuid: string) => `volume ${volumeByUuid(state, uuid)?.name}`;
+  return new Map([...records].map(([uuid, count]) => [nameOf(uuid), count]));
 }
 
 function backedUpSizes(state: ClusterState): Usage {

@@ -5,11 +5,11 @@ import type { UnitChange } from "../../../brick/logical-unit/unit-changes.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { recoveryPointsDue } from "../../planning/journal-planner.ts";
 import type { Command } from "../commands.ts";
+import { orphansMax } from "../hosts/orphans.ts";
 import { decodeSnapshot, emptyMachine, encodeSnapshot } from "../replicated-machine.ts";
 import { BackupScene, offsite } from "../testing/backup-scene.ts";
 import { by, green, red } from "../testing/snapshot-scene.ts";
 import { deletion, uuid } from "../testing/test-cluster.ts";
-import { orphansMax } from "../volumes/deletion-commands.ts";
 import { type Limit, limits, limitsOfEach } from "./limits.ts";
 import { fillsOf } from "./shares.ts";
 
@@ -106,6 +106,8 @@ const attacks: Record<keyof typeof limits, Attack[]> = {
   pendingKeys: [(id, project) => [{ type: "reserveKeyDomain", uuid: id, check: id, project }]],
   state: [labelling, snapshotting],
   ...{ bricks: [], projects: [], users: [], apiTokens: [], joinTokens: [], siteTokens: [] },
+  // Hosts add these, not commands of a project: see holder-commands.test.ts.
+  holders: [],
   ...{ receivers: [], sites: [], mirrors: [], repositories: [] },
   ...{ backupSchedules: [], selectorSchedules: [], backupRuns: [], backedUp: [] },
 };

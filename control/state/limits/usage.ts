@@ -16,7 +16,7 @@ import { mirrorPrefix } from "../values.ts";
 /** Amounts by tenant: "project NAME", "site ID", `looseHosts`, or "" for the cluster's own. */
 export type Usage = ReadonlyMap<string, number>;
 
-/** The tenant that pays for the SCSI state of volumes without a project, which hosts write. */
+/** The tenant that pays for the SCSI state and the holders of volumes without a project. */
 export const looseHosts = "hosts without a project";
 
 export function tenantOf({ project }: Owned = {}): string {
@@ -71,6 +71,7 @@ export const payers: {
   selectorSchedules: ({ isProjectOwned, selector }) => [isProjectOwned ? tenantOf(selector) : ""],
   journals: byKey,
   units: byKey,
+  holders: ({ uuid }) => [uuid],
   initiators: byOwner,
   attachTokens: byOwner,
   pendingKeys: byOwner,
@@ -146,7 +147,7 @@ export function usageOf(
 ): Usage {
   const usage = new Map<string, number>();
   for (const name of tables) {
-    const unowned = name === "units" ? looseHosts : "";
+    const unowned = name === "units" || name === "holders" ? looseHosts : "";
     const ownerOf = payers[name] === byVolumes ? creatorOf : tenantOf;
     for (const [payer, amount] of tallyOf(state, name)[unit]) {
       const isTenant = payer === "" || payer.includes(" ");

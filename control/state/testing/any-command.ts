@@ -502,6 +502,13 @@ const examples: Examples = {
     },
   ],
   denyVolume: [{ type: "denyVolume", name: exampleVolume.name, initiator: host }],
+  noteSessions: (["open", "lost", "closed", "loggedOut"] as const).map((is) => ({
+    type: "noteSessions",
+    by: { brick: 1, boot: 1 },
+    changes: [{ uuid: exampleVolume.uuid, port: `${host},i,0x00023d000001`, is }],
+  })),
+  fenceHolders: [{ type: "fenceHolders", uuid: exampleVolume.uuid }],
+  forgetHost: [{ type: "forgetHost", uuid: exampleVolume.uuid, host }],
   openVolume: [{ type: "openVolume", name: exampleVolume.name, open: true }],
   allowLoopback: [{ type: "allowLoopback", name: exampleVolume.name }],
   noteRefilled: [{ type: "noteRefilled", number: 2, boot: 1 }],

@@ -34,6 +34,7 @@ const checks: [(state: ClusterState) => void, (keyof ClusterState)[]][] = [
     checkBackups,
     [...ofVolumes, "repositories", "backupSchedules", "backupRuns", "backedUp", "backupsGivenUp"],
   ],
+  [checkHolders, ["volumes", "holders"]],
   [checkSelectors, ["selectorSchedules", "projects", "repositories"]],
   [checkMirrors, ["volumes", "mirrors", "sites", "snapshots"]],
   [
@@ -116,6 +117,13 @@ function checkVolumes(state: ClusterState): void {
   distinct("no attachments share an epoch", epochs);
   each("an attachment's epoch was issued", epochs, (epoch) => epoch < state.attachmentEpochNext);
   each("a unit's volume exists", keys(state.units), existsIn(state));
+}
+
+function checkHolders(state: ClusterState): void {
+  const { holders = [] } = state;
+  each("a held volume is in use", holders, ({ uuid }) => volumeByUuid(state, uuid));
+  const keys = holders.map(({ uuid, port, brick }) => `${uuid} ${port} ${brick}`);
+  distinct("a port holds a volume once at each portal", keys);
 }
 
 function checkHistory(state: ClusterState): void {

@@ -4,14 +4,9 @@ import { type ClusterState, replicasWanted } from "../../../brick/cluster/cluste
 import { noPressure } from "../../../brick/cluster/space/brick-space.ts";
 import { noHealth } from "../bricks/brick-commands.ts";
 import { isShortOfSpace } from "../bricks/free-space.ts";
+import { isOrphaned, orphansMax } from "../hosts/orphans.ts";
 import { deletion, TestCluster, uuid } from "../testing/test-cluster.ts";
-import {
-  deletedMax,
-  destructionsDue,
-  isOrphaned,
-  keepDeletedMs,
-  orphansMax,
-} from "./deletion-commands.ts";
+import { deletedMax, destructionsDue, keepDeletedMs } from "./deletion-commands.ts";
 
 const host = "iqn.2026-11.example:host";
 const other = "iqn.2026-11.example:other";

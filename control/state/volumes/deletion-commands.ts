@@ -6,7 +6,6 @@ import {
   isHeld,
   type VolumeRecord,
   volumeByUuid,
-  volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { backupPrefix } from "../../../brick/cluster/records/backups.ts";
@@ -20,8 +19,7 @@ import {
   yieldingBases,
   yieldingVolumes,
 } from "../../../brick/cluster/space-freed.ts";
-import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
-import { oldestOfBusiest, withoutBusiest } from "../../../brick/rpc/eviction.ts";
+import { oldestOfBusiest } from "../../../brick/rpc/eviction.ts";
 import { restoreObstacle } from "../backups/restore-commands.ts";
 import { areWritesHeldUp, isShortageCertain, isShortOfSpace } from "../bricks/free-space.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
@@ -29,6 +27,7 @@ import { type CommandIn, counter, id128, plainCommand } from "../command-row.ts"
 import { counted } from "../counted-text.ts";
 import { accessObstacle } from "../hosts/access.ts";
 import { ifAccessVersion } from "../hosts/access-schema.ts";
+import { withOrphans } from "../hosts/orphans.ts";
 import { restoredUnit } from "../hosts/unit-commands.ts";
 import { mirrorObstacle } from "../mirrors/mirror-rules.ts";
 import {
@@ -57,8 +56,6 @@ import { takenName, withVolume } from "./volume-commands.ts";
 export const keepDeletedMs = 24 * 3_600_000;
 /** The most deleted volumes kept. Beyond this the oldest are destroyed, to keep the state small. */
 export const deletedMax = 1024;
-/** The most iSCSI sessions of deleted or renamed volumes that are remembered. */
-export const orphansMax = 1024;
 
 const keepDeletedMsMax = 365 * 24 * 3_600_000;
 /** The most iSCSI sessions that are remembered for one deleted volume. */
@@ -119,7 +116,7 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
   const { [volume.name]: _volume, ...volumes } = state.volumes;
   const { [uuid]: attachment = null, ...attachments } = state.attachments;
   const uncut = withoutPendingSnapshots({ ...state, volumes, attachments }, uuid);
-  const after = withOrphans(uncut, volume, command.sessions);
+  const after = withSessions(uncut, volume, command.sessions);
   if (keepMs === 0) return done(withoutData(after, volume, keepSnapshots, unattended));
   const deletedMs = state.clusterTimeMs;
   const record: DeletedVolume = {
@@ -175,7 +172,7 @@ function renameVolume(state: ClusterState, command: CommandOf<"renameVolume">): 
   }
   const { [volume.name]: _old, ...volumes } = state.volumes;
   const renamed = withVolume({ ...state, volumes }, { ...volume, name, formerName: volume.name });
-  return done(withOrphans(renamed, volume, sessions));
+  return done(withSessions(renamed, volume, sessions));
 }
 
 function restoreVolume(state: ClusterState, { uuid, name }: CommandOf<"restoreVolume">): Applied {
@@ -360,62 +357,7 @@ function yieldsToQuota({ projects }: ClusterState, { unattended, project = "" }:
   return unattended && hasUsedPercent(own(projects, project), 90);
 }
 
-function withOrphans(
-  state: ClusterState,
-  { uuid, name, access, project }: VolumeRecord,
-  sessions: readonly string[],
-): ClusterState {
-  if (sessions.length === 0) return state;
-  const expiresMs = state.clusterTimeMs + keepDeletedMs;
-  const added = sessions.map((initiatorPort) => {
-    const lun = access[initiatorNameOf(initiatorPort)]?.lun ?? null;
-    return { initiatorPort, uuid, volume: name, lun, expiresMs, ...(project && { project }) };
-  });
-  const others = state.orphans.filter(
-    ({ initiatorPort, volume }) => volume !== name || !sessions.includes(initiatorPort),
-  );
-  const orphans = withoutBusiest([...others, ...added], orphansMax, ({ project = "" }) => [
-    project,
-  ]);
-  return { ...state, orphans };
-}
-
-export function withoutStaleOrphans(state: ClusterState, toMs: number): ClusterState {
-  const { orphans } = state;
-  const live = orphans.filter(({ expiresMs }) => expiresMs > toMs);
-  return live.length === orphans.length ? state : { ...state, orphans: live };
-}
-
-/**
- * Whether the initiator port would mistake this volume for a deleted or renamed one that it was
- * using, because the name or the LUN is the same. `isByName` is false at the cluster-wide target,
- * where initiators see only LUNs.
- */
-export function isOrphaned(
-  state: ClusterState,
-  initiatorPort: string,
-  name: string,
-  isByName = true,
-): boolean {
-  const volume = volumeNamed(state, name);
-  const lun = volume?.access[initiatorNameOf(initiatorPort)]?.lun ?? null;
-  return state.orphans.some(
-    (session) =>
-      mayBeReconnect(session.initiatorPort, initiatorPort) &&
-      session.uuid !== volume?.uuid &&
-      ((isByName && session.volume === name) || (lun !== null && session.lun === lun)),
-  );
-}
-
-/** An initiator port whose ISID is of the random type (RFC 7143 §11.12.5). */
-const randomIsid = /,i,0x[89ab][0-9a-f]{11}$/;
-
-/**
- * Whether a login from `port` may continue the session of `lostPort`. libiscsi, and so QEMU, draws
- * a new random ISID at each reconnect, so only the name identifies such an initiator.
- */
-function mayBeReconnect(lostPort: string, port: string): boolean {
-  if (lostPort === port) return true;
-  const areRandom = randomIsid.test(lostPort) && randomIsid.test(port);
-  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);
+/** At feature level 1, the operator's brick names the sessions, and they are kept for a day. */
+function withSessions(state: ClusterState, volume: VolumeRecord, sessions: readonly string[]) {
+  return withOrphans(state, volume, sessions, { expiresMs: state.clusterTimeMs + keepDeletedMs });
 }

@@ -407,7 +407,7 @@ export function newVolumeFault(
     };
   }
   // A host that used a deleted volume with this uuid would reconnect, its old file system mounted.
-  const orphan = state.orphans.find((session) => session.uuid === uuid);
+  const orphan = state.orphans.find((session) => session.uuid === uuid && !session.isFenced);
   if (orphan !== undefined) {
     const why = `uuid ${uuid} was that of volume ${orphan.volume}, which ${orphan.initiatorPort} may still reconnect to`;
     return { code: "taken", message: `${action}: ${why}; choose another uuid` };

@@ -30,7 +30,7 @@ import {
   type PortalLogin,
   redirectTarget,
 } from "../../../control/state/hosts/access.ts";
-import { isOrphaned } from "../../../control/state/volumes/deletion-commands.ts";
+import { isOrphaned } from "../../../control/state/hosts/orphans.ts";
 import type { Authority, ChapAccount, Proof, TargetView } from "../../../iscsi/login/authority.ts";
 
 interface AuthorityDeps {

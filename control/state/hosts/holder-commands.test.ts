@@ -1,0 +1,140 @@
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { holdersOf } from "../../../brick/cluster/holders.ts";
+import { GiB } from "../../../brick/sizes.ts";
+import { limits, limitsOfEach } from "../limits/limits.ts";
+import { deletion, TestCluster, uuid } from "../testing/test-cluster.ts";
+import { holderRefusal, type SessionChange } from "./holder-commands.ts";
+import { isOrphaned } from "./orphans.ts";
+
+const host = "iqn.2026-11.example:host";
+/** Two sessions of Linux, which keeps an ISID while it reconnects. */
+const [first, second] = [`${host},i,0x00023d000001`, `${host},i,0x00023d000002`];
+const disk = uuid(100);
+const dayMs = 86_400_000;
+
+class Scene extends TestCluster {
+  constructor() {
+    super(3);
+    this.create("disk", disk);
+  }
+
+  create(name: string, id: string, project?: string): void {
+    const form = { sizeBytes: GiB, copies: 2, degradedWrites: true };
+    this.ok({ type: "createVolume", name, uuid: id, ...form, project });
+    if (project !== undefined) this.ok({ type: "allowLoopback", name });
+  }
+
+  note(brick: number, port: string, is: SessionChange["is"], id = disk): void {
+    const name = Object.values(this.state.volumes).find(({ uuid }) => uuid === id)?.name;
+    const changes = [{ uuid: id, port, name, is }];
+    this.ok({ type: "noteSessions", by: { brick, boot: 1 }, changes });
+  }
+
+  /** Each holder as "BRICK", or "BRICK away". */
+  get holders(): string[] {
+    return holdersOf(this.state, disk).map(({ brick, awaySinceMs }) =>
+      awaySinceMs === undefined ? `${brick}` : `${brick} away`,
+    );
+  }
+
+  isBarred(port: string): boolean {
+    return isOrphaned(this.state, port, "disk");
+  }
+
+  allow(fingerprint: number): void {
+    const secret = { sealed: "ab", fingerprint: uuid(fingerprint) };
+    this.ok({ type: "allowVolume", name: "disk", initiator: host, lun: null, secret });
+  }
+}
+
+test("a holder is away while its brick is down, and follows its host to another portal", () => {
+  const scene = new Scene();
+  scene.note(3, first, "open");
+  scene.ok({ type: "brickDown", number: 3, boot: 1 });
+  assert.deepEqual(scene.holders, ["3 away"]);
+  scene.note(1, first, "open");
+  scene.note(2, first, "open");
+  scene.note(1, first, "closed");
+  assert.deepEqual(scene.holders, ["2"], "a late close at the old portal ends nothing else");
+});
+
+test("a host's last logout ends the sessions that it had before a reboot, and a close does not", () => {
+  const scene = new Scene();
+  const stranger = "iqn.2026-11.example:other,i,0x00023d000001";
+  for (const is of ["open", "lost"] as const) scene.note(3, first, is);
+  for (const is of ["open", "lost"] as const) scene.note(1, stranger, is);
+  for (const is of ["open", "closed"] as const) scene.note(2, second, is);
+  assert.deepEqual(scene.holders, ["3 away", "1 away"]);
+  for (const is of ["open", "loggedOut"] as const) scene.note(2, second, is);
+  assert.deepEqual(scene.holders, ["1 away"]);
+});
+
+test("a fenced session stays out however long it waits, until its host starts anew", () => {
+  const scene = new Scene();
+  scene.note(3, first, "open");
+  scene.ok({ type: "fenceHolders", uuid: disk });
+  scene.ok({ type: "advanceTime", toMs: 400 * dayMs });
+  scene.note(3, first, "open");
+  assert.deepEqual([scene.holders, scene.isBarred(first)], [[], true]);
+  scene.ok(deletion(disk));
+  scene.create("disk", uuid(101));
+  assert.deepEqual([scene.isBarred(first), scene.isBarred(second)], [true, false]);
+  for (const is of ["open", "loggedOut"] as const) scene.note(2, second, is, uuid(101));
+  assert.equal(scene.isBarred(first), false);
+});
+
+test("a session may return to its undeleted volume, unless the data are replaced first", () => {
+  const scene = new Scene();
+  scene.note(3, first, "open");
+  scene.ok(deletion(disk, dayMs));
+  scene.ok({ type: "restoreVolume", uuid: disk, name: "disk" });
+  assert.equal(scene.isBarred(first), false);
+  scene.ok({ type: "fenceHolders", uuid: disk });
+  assert.equal(scene.isBarred(first), true);
+});
+
+test("a denied node holds nothing, and gets in again with a new secret but not with its old one", () => {
+  for (const fingerprint of [1, 2]) {
+    const scene = new Scene();
+    scene.allow(1);
+    for (const is of ["open", "lost"] as const) scene.note(3, first, is);
+    scene.ok({ type: "denyVolume", name: "disk", initiator: host });
+    scene.allow(fingerprint);
+    assert.deepEqual([scene.holders, scene.isBarred(first)], [[], fingerprint === 1]);
+  }
+});
+
+test("forgetting a host ends its absence and its fence, but not a session that is connected", () => {
+  const scene = new Scene();
+  for (const is of ["open", "lost"] as const) scene.note(3, first, is);
+  scene.note(2, second, "open");
+  scene.ok({ type: "forgetHost", uuid: disk, host });
+  assert.deepEqual(scene.holders, ["2"]);
+  scene.ok({ type: "fenceHolders", uuid: disk });
+  scene.ok({ type: "forgetHost", uuid: disk, host });
+  assert.equal(scene.isBarred(second), false);
+});
+
+function lower(t: TestContext, limit: { max: number }, max: number): void {
+  const usual = limit.max;
+  limit.max = max;
+  t.after(() => Object.assign(limit, { max: usual }));
+}
+
+test("the hosts of one volume, of a project or of none get only their share of the holders", (t) => {
+  lower(t, limits.holders, 40);
+  lower(t, limitsOfEach.holders, 8);
+  const scene = new Scene();
+  for (const name of ["lab", "shop"]) scene.ok({ type: "createProject", name });
+  const flood = (name: string, number: number, project?: string) => {
+    scene.create(name, uuid(number), project);
+    for (let at = 0; at < 50; at += 1) scene.note(1, `${host}${at}`, "open", uuid(number));
+    const refusal = holderRefusal(scene.state, scene.state.volumes[name]!, first);
+    return `${holdersOf(scene.state, uuid(number)).length}: ${refusal}`;
+  };
+  assert.match(flood("a", 1, "lab"), /^8: the limit on sessions that hold one volume/);
+  assert.match(flood("b", 2, "lab"), /^2: the share .* for project lab is reached/);
+  assert.match(flood("c", 3), /^7: the share .* for hosts without a project/);
+  assert.match(flood("d", 4, "shop"), /^5: the share .* for project shop/);
+});
