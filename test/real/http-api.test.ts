@@ -147,6 +147,7 @@ const calls: readonly (readonly [
   ["POST /v1/volumes/{name}/allow", { name: "a", to: host, lun: 3 }],
   ["POST /v1/volumes/{name}/attach-tokens", { name: "a" }],
   ["POST /v1/volumes/{name}/deny", { name: "a", to: host }],
+  ["POST /v1/volumes/{name}/forget-host", { name: "a", host }],
   ["POST /v1/projects", { name: "lab", volumesMax: 0 }],
   ["POST /v1/volumes/{name}/move", { name: "a", project: "lab" }, 403],
   ["POST /v1/projects/{name}/set", { name: "lab", volumesMax: null, snapshotsMax: 100 }],

@@ -4,6 +4,7 @@ import {
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
+import { own } from "../../../brick/cluster/records/accounts.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { apply } from "../../state/cluster-machine.ts";
 import { losesAccess } from "../../state/hosts/access-commands.ts";
@@ -34,7 +35,7 @@ interface Allowance {
   readonly name: string;
   readonly to: string;
   readonly force: boolean;
-  readonly lun?: number | undefined;
+  readonly lun?: number | null | undefined;
   readonly exclusive?: boolean | undefined;
   readonly readOnly?: boolean | undefined;
   readonly secret?: string | undefined;
@@ -55,8 +56,11 @@ export async function allowVolume(
     if (to === "loopback") return admin.changeVolume({ type: "allowLoopback", name });
     return admin.changeVolume({ type: "openVolume", name, open: true });
   }
-  const { uuid } = await admin.freshVolume(name);
-  const { lun = null, exclusive, readOnly, note, hostProject, ifAccessVersion } = terms;
+  const { uuid, access } = await admin.freshVolume(name);
+  // Terms that are not named stay, or a new LUN would make a read-only grant writable.
+  const old = own(access, to);
+  const { exclusive = old?.exclusive, readOnly = old?.readOnly, note = old?.note } = terms;
+  const { lun = old?.lun ?? null, hostProject, ifAccessVersion } = terms;
   const secret = terms.secret === undefined ? undefined : sealed(admin, uuid, to, terms.secret);
   const grant = { initiator: to, lun, exclusive, readOnly, secret, note, ifAccessVersion };
   const added = terms.chap && hostAddition(admin, to, terms.chap, hostProject);

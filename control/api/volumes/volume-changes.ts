@@ -15,6 +15,7 @@ import type { Admin } from "../admin/admin.ts";
 import type { Step } from "../admin/one-change.ts";
 import { Refusal, refusalOf, replyOf, unwrap } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
+import { fenceHolders } from "./volume-holders.ts";
 import { checkUse } from "./volume-use.ts";
 
 /** Volume operations that need more than one control-plane command. */
@@ -150,8 +151,8 @@ async function newKey(admin: Admin, wanted: NewVolume, steps: readonly Step[]): 
  * data would reappear when the volume grows. It works from the end, so that an interrupted shrink
  * keeps as much data as possible.
  *
- * Without `force` it refuses while hosts use the volume: they would lose data for good, and what
- * they write after the unmap would stay there.
+ * Without `force` it refuses while hosts use the volume: they would lose data for good. With it,
+ * their sessions end first, or what they write after the unmap would stay there.
  */
 export async function resizeVolume(
   admin: Admin,
@@ -195,6 +196,7 @@ export async function resizeVolume(
       throw new Refusal(head.ok ? "conflict" : "unavailable", message);
     }
   }
+  await fenceHolders(admin, uuid);
   for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes; ) {
     // The volume may have left the caller's project since the request began.
     admin.volume(uuid);

@@ -40,6 +40,7 @@ import {
 } from "./volume-changes.ts";
 import { createEquippedVolume } from "./volume-creation.ts";
 import { deleteVolume, destroyVolume, undeleteVolume } from "./volume-deletion.ts";
+import { forgetHost } from "./volume-holders.ts";
 
 const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volumeBytesMax}`);
 export const protectionInput = {
@@ -344,7 +345,10 @@ export const volumeRoutes = {
         z.union([z.enum(["everyone", "loopback"]), hostName]),
         "a host's iSCSI name; everyone; or loopback: hosts on this machine",
       ),
-      lun: about(lun.optional(), "the host also sees it as this LUN of the common target"),
+      lun: about(
+        lun.nullable().optional(),
+        "its LUN at the common target for this host; null: none",
+      ),
       exclusive: about(
         z.boolean().optional(),
         "409 if another host has access; none can get it later",
@@ -406,5 +410,14 @@ export const volumeRoutes = {
     }),
     reply: volume,
     act: denyVolume,
+  }),
+  "POST /v1/volumes/{name}/forget-host": route({
+    summary: "Declare that a host which is away or fenced has stopped using a volume",
+    role: "operator",
+    forProjects: true,
+    commands: ["volume forget-host"],
+    input: z.object({ name, host: about(initiatorName, "the host's iSCSI name") }),
+    reply: volume,
+    act: forgetHost,
   }),
 };

@@ -84,7 +84,7 @@ test("a change of access is refused only for the hosts that it would cut off", a
   const everyone = { ...grant, to: "everyone" };
   cluster.node(1).usersOf = () => [`${grant.to},i,0x01`];
   await order(allow, { ...grant, lun: 1 });
-  for (const terms of [{ lun: 1, readOnly: true }, { lun: 2 }, { note: "drops the LUN" }]) {
+  for (const terms of [{ lun: 1, readOnly: true }, { lun: 2 }, { lun: null }]) {
     assert.match(await refusal(allow, { ...grant, ...terms }), /^conflict: .* is used by/);
   }
   await order(allow, other);

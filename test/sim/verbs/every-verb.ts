@@ -101,6 +101,10 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   ],
   "POST /v1/volumes/{name}/attach-tokens": ofVolume({ minutes: 1 }),
   "POST /v1/volumes/{name}/deny": (has) => has.access(),
+  "POST /v1/volumes/{name}/forget-host": async (has) => {
+    const { name, to: host } = await has.access();
+    return { name, host };
+  },
   "GET /v1/snapshots": none,
   "POST /v1/snapshots": newSnapshot,
   "GET /v1/snapshots/{name}": ofSnapshot,

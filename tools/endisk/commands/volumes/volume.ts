@@ -304,7 +304,7 @@ function deletedText(volumes: readonly DeletedVolume[]): string {
 
 type AccessOptions = AdminOptions & { auth: boolean; loopback?: boolean; force?: boolean };
 type AllowOptions = AccessOptions & {
-  lun?: string;
+  lun?: string | false;
   exclusive?: boolean;
   readOnly?: boolean;
   secretFile?: string;
@@ -317,7 +317,12 @@ On a network, the host must first be known, with a secret:
   endisk host add iqn.1993-08.org.debian:01:4f2a --generate
   endisk volume allow disk0 iqn.1993-08.org.debian:01:4f2a
 
-With --secret-file it need not be known. Its CHAP user is then its iSCSI name.`;
+With --secret-file it need not be known. Its CHAP user is then its iSCSI name.
+For a host that is allowed already, the terms that you do not name stay.`;
+
+const forgetHelp = `
+First stop the virtual machine, reboot the host, or unmount the disk and log out there.
+Then the host no longer holds the volume, and may log in again after a forced command.`;
 
 function addAccess(volume: Command): void {
   const everyone = "everyone at every portal, without authentication";
@@ -327,8 +332,11 @@ function addAccess(volume: Command): void {
       .description("Let a host use a volume; from then on, only those that are allowed can"),
   )
     .option("--lun <N>", "also offer the volume as this LUN of the common target")
+    .option("--no-lun", "take that LUN away")
     .option("--exclusive", "refuse if another host has access, and let none in later")
+    .option("--no-exclusive", "let other hosts in again")
     .option("--read-only", "the host can neither write nor reserve")
+    .option("--no-read-only", "let the host write again")
     .option("--secret-file <FILE>", "CHAP secret of this grant alone; - reads standard input")
     .option("--note <TEXT>", "text to show with the grant")
     .option("--host-project <PROJECT>", "the host is of this other project, which gets the data")
@@ -338,7 +346,10 @@ function addAccess(volume: Command): void {
     .addHelpText("after", allowHelp)
     .action(async (given: string, host: string | undefined, options: AllowOptions) => {
       const { exclusive, readOnly, secretFile } = options;
-      const lun = parseOptional("--lun", options.lun, lunSchema) ?? undefined;
+      const lun =
+        options.lun === false
+          ? null
+          : (parseOptional("--lun", options.lun, lunSchema) ?? undefined);
       if (lun !== undefined && host === undefined) {
         throw new UsageError("--lun needs a HOST, which sees the volume as that LUN");
       }
@@ -360,7 +371,7 @@ function addAccess(volume: Command): void {
       .description("Revoke a host's access to a volume, and wait until its commands are fenced"),
   )
     .option("--no-auth", `revoke the access of ${everyone}`)
-    .option("--force", "even while the host is logged in, or a brick cannot tell")
+    .option("--force", "even while the host uses the volume; its sessions end for good")
     .action(async (given: string, host: string | undefined, options: AccessOptions) => {
       const fields = accessFields(given, host, options);
       const denied = await ask(options, "POST /v1/volumes/{name}/deny", fields);
@@ -369,6 +380,21 @@ function addAccess(volume: Command): void {
       sayNote(
         `if Kubernetes has attached claim ${denied.claim} to that node, the grant returns in about a minute, unless you delete the node or taint it with node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`,
       );
+    });
+
+  withClusterOptions(
+    volume
+      .command("forget-host <NAME> <HOST>")
+      .description("Declare that a host which is away or fenced has stopped using a volume"),
+  )
+    .addHelpText("after", forgetHelp)
+    .action(async (given: string, host: string, options: AdminOptions) => {
+      const fields = {
+        name: parseOption("NAME", given, volumeName),
+        host: parseOption("HOST", host, initiatorNameSchema),
+      };
+      const text = ({ name }: Volume) => `volume ${name} has no old session of ${fields.host}`;
+      await askAndPrint(options, "POST /v1/volumes/{name}/forget-host", fields, text);
     });
 }
 
