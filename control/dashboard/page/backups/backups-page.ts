@@ -118,10 +118,10 @@ interface DialogsProps {
 function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose }: DialogsProps) {
   if (asked === null) return null;
   if (asked === "add") return html`<${AddRepository} onAdded=${onAdded} onClose=${onClose} />`;
-  const choice = { volumes: names, repositories: known, onClose };
+  const choice = { volumes: names, planned, repositories: known, onClose };
   if (asked === "schedule" || "schedule" in asked) {
-    const schedule = asked === "schedule" ? null : asked.schedule;
-    return html`<${ScheduleBackups} ...${choice} first=${null} schedule=${schedule} />`;
+    const schedule = asked === "schedule" ? undefined : asked.schedule;
+    return html`<${ScheduleBackups} ...${choice} schedule=${schedule} />`;
   }
   if ("repository" in asked) {
     const { verb, repository } = asked;
@@ -146,9 +146,8 @@ function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose
     case "cancel":
       return html`<${CancelBackup} volume=${volume} repository=${backupStatus!.repository} onClose=${onClose} />`;
     case "schedule": {
-      const schedule =
-        planned.find(({ volumes, selector }) => !selector && volumes.includes(volume)) ?? null;
-      return html`<${ScheduleBackups} ...${choice} first=${[volume]} schedule=${schedule} />`;
+      const row = { volume, repository: backupStatus?.repository };
+      return html`<${ScheduleBackups} ...${choice} row=${row} />`;
     }
     case "restore":
       return html`<${RestoreBackup} repository=${backupStatus!.repository} volume=${volume} onClose=${onClose} />`;

@@ -4,80 +4,117 @@ import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
+import { notice } from "../parts/notice.ts";
 import type { Keep } from "../snapshots/keep-rules.ts";
 import { keepFields, SelectorFields, selectorText } from "../snapshots/selector-fields.ts";
 import { spanText } from "../text/date-time.ts";
-import { listed } from "../text/words.ts";
+import { firstOf } from "../text/words.ts";
 import { RepositoryChoice } from "./repository-choice.ts";
+import { type ScheduleEdits, scheduleForm } from "./schedule-form.ts";
 
 const hour = 3600;
 const spans: readonly (readonly [seconds: number, text: string])[] = [
-  [0, "Never"],
   [hour, "Every hour"],
   [6 * hour, "Every 6 hours"],
   [24 * hour, "Every day"],
   [7 * 24 * hour, "Every week"],
 ];
-const offered = ["daily", "weekly", "monthly"] as const;
-const usualKeep: Keep = { daily: 7, weekly: 5, monthly: 12 };
+const namesMax = 3;
 
 interface ScheduleBackupsProps {
-  /** The volumes that can be chosen. Those in `first` are checked; null offers a selector. */
+  /** The volumes that can be chosen. */
   readonly volumes: readonly string[];
-  readonly first: readonly string[] | null;
-  readonly schedule: BackupSchedule | null;
+  /** The volume and repository of the row that has opened the form. */
+  readonly row?: { readonly volume: string; readonly repository: string | undefined };
+  /** The schedule to change. Absent: that of the row, or a new one. */
+  readonly schedule?: BackupSchedule;
+  readonly planned: readonly BackupSchedule[];
   readonly repositories: readonly Repository[];
   readonly onClose: () => void;
 }
 
 export function ScheduleBackups(props: ScheduleBackupsProps) {
-  const { volumes, first, schedule, repositories, onClose } = props;
+  const { volumes, row, planned, repositories, onClose } = props;
   const { say } = usePage();
-  const [chosen, choose] = useState(schedule?.volumes ?? first ?? volumes);
-  const [selector, setSelector] = useState(schedule?.selector ?? (first === null ? {} : null));
-  const [repository, setRepository] = useState(schedule?.repository ?? repositories[0]!.name);
-  const [everySeconds, setEvery] = useState(schedule?.everySeconds ?? 24 * hour);
-  const [keep, setKeep] = useState<Keep>(schedule?.keep ?? usualKeep);
+  const [opened] = useState(props.schedule ?? (row && ownSchedule(planned, row)));
+  const [edits, setEdits] = useState<ScheduleEdits>(() => ({
+    volumes: opened?.volumes ?? (row ? [row.volume] : volumes),
+    selector: opened ? opened.selector : row ? undefined : {},
+    repository: opened?.repository ?? row?.repository ?? repositories[0]!.name,
+  }));
+  const edit = (more: Partial<ScheduleEdits>) => setEdits({ ...edits, ...more });
+  const { shown, request, overwritten, covering } = scheduleForm(edits, opened, planned);
+  const { selector, repository, everySeconds } = shown;
+  const isRemoval = everySeconds === 0;
   const id = useId();
-  const act = () => {
-    const rule = everySeconds === 0 ? {} : { everySeconds, keep };
-    const exceptLabel = everySeconds === 0 ? undefined : selector?.exceptLabel;
-    const which = selector ? { selector: { ...selector, exceptLabel } } : { volumes: [...chosen] };
-    return api("POST /v1/backup-schedules", { ...which, repository, ...rule });
-  };
+  const names = selector ? selectorText(selector) : firstOf(shown.volumes, namesMax);
   const onDone = () => {
-    const names = selector ? selectorText(selector) : listed(chosen.slice(0, 3));
-    say(everySeconds === 0 ? `${names}: schedule removed` : `${names}: scheduled`);
+    say(
+      `${names}: ${isRemoval ? `schedule to ${repository} removed` : `scheduled to ${repository}`}`,
+    );
     onClose();
   };
-  const toggle = (name: string) =>
-    choose(chosen.includes(name) ? chosen.filter((volume) => volume !== name) : [...chosen, name]);
-  const isOffered = spans.some(([seconds]) => seconds === everySeconds);
-  const own = [everySeconds, `Every ${spanText(everySeconds)}`] as const;
-  const named = html`<fieldset><legend>Volumes</legend><div class="checks few">${volumes.map(
-    (name) => html`<label class="check"><input type="checkbox" checked=${chosen.includes(name)}
+  const toggle = (name: string) => {
+    const others = edits.volumes.filter((volume) => volume !== name);
+    edit({ volumes: edits.volumes.includes(name) ? others : [...others, name] });
+  };
+  const named = html`<fieldset><legend>Volumes</legend><div class="checks few">${(
+    isRemoval ? opened!.volumes : volumes
+  ).map(
+    (
+      name,
+    ) => html`<label key=${name} class="check"><input type="checkbox" checked=${shown.volumes.includes(name)}
       onChange=${() => toggle(name)} /><span>${name}</span></label>`,
   )}</div></fieldset>`;
+  const choices = new Map([...(opened ? [[0, "Never"] as const] : []), ...spans]);
+  if (!choices.has(everySeconds)) choices.set(everySeconds, `Every ${spanText(everySeconds)}`);
   return html`<${Confirm} title="Schedule backups" verb="Save" isDanger=${false}
-    act=${act} onDone=${onDone} onClose=${onClose}>
+    act=${() => api("POST /v1/backup-schedules", request)} onDone=${onDone} onClose=${onClose}>
     ${
-      schedule === null &&
-      html`<label class="check"><input type="checkbox" checked=${selector !== null}
-        onChange=${() => setSelector(selector ? null : {})} /><span>Cover new volumes too</span></label>`
+      opened === undefined &&
+      html`<label class="check"><input type="checkbox" checked=${selector !== undefined}
+        onChange=${() => edit({ selector: selector ? undefined : {} })} /><span>Cover new volumes too</span></label>`
     }
-    ${selector ? html`<${SelectorFields} selector=${selector} isNew=${schedule === null} onChange=${setSelector} />` : named}
-    <${RepositoryChoice} repositories=${repositories} chosen=${repository} choose=${setRepository} />
+    ${
+      selector
+        ? html`<${SelectorFields} selector=${selector} isNew=${opened === undefined}
+            onChange=${(more: object) => edit({ selector: { ...edits.selector, ...more } })} />`
+        : named
+    }
+    ${
+      !isRemoval &&
+      html`<${RepositoryChoice} repositories=${repositories} chosen=${repository}
+        choose=${(repository: string) => edit({ repository })} />`
+    }
     <div><label for=${id}>How often</label>
-      <select id=${id} class="field" onChange=${(event: Event) => setEvery(Number(typed(event)))}>
-        ${(isOffered ? spans : [...spans, own]).map(
+      <select id=${id} class="field" onChange=${(event: Event) => edit({ everySeconds: Number(typed(event)) })}>
+        ${[...choices].map(
           ([seconds, text]) =>
-            html`<option value=${seconds} selected=${seconds === everySeconds}>${text}</option>`,
+            html`<option key=${seconds} value=${seconds} selected=${seconds === everySeconds}>${text}</option>`,
         )}</select></div>
     ${
-      everySeconds > 0 &&
-      html`<fieldset><legend>Retention: how many backups to keep</legend>
-        ${keepFields(offered, keep, setKeep)}
-        <p class="hint">The newest backup of a volume never expires.</p></fieldset>`
+      isRemoval
+        ? html`<p>This removes the schedule of ${names} to <b>${repository}</b>. Its backups stay.</p>`
+        : html`<fieldset><legend>Retention: how many backups to keep</legend>
+            ${keepFields(shown.keep, (keep: Keep) => edit({ keep }))}
+            <p class="hint">The newest backup of a volume never expires.</p></fieldset>`
     }
+    ${overwritten.map((other) => notice("plain", `${titleOf(other)} has a schedule to ${repository} already. Saving changes that one.`))}
+    ${covering.map((other) => notice("plain", `The schedule of “${titleOf(other)}” to ${repository} applies as well, and goes on. Change it under Schedules.`))}
   <//>`;
+}
+
+/** The schedule that names the row's volume, to the row's repository if it has one. */
+function ownSchedule(
+  planned: readonly BackupSchedule[],
+  row: NonNullable<ScheduleBackupsProps["row"]>,
+) {
+  return planned.find(
+    ({ volumes, selector, repository }) =>
+      !selector && volumes.includes(row.volume) && repository === (row.repository ?? repository),
+  );
+}
+
+function titleOf({ selector, volumes }: BackupSchedule): string {
+  return selector ? selectorText(selector) : firstOf(volumes, namesMax);
 }

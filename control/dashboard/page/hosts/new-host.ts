@@ -27,22 +27,25 @@ const nameHints: Readonly<Record<HostSystem, string>> = {
 /** Only Linux supports a stronger CHAP hash than MD5. */
 const knowsOnlyMd5 = (system: HostSystem) => system !== "Linux";
 
+/** The new host's iSCSI name and credentials, for a request that adds it. */
+export function hostFields({ name, user, system }: HostInput) {
+  const weakest = knowsOnlyMd5(system) ? "md5" : "sha256";
+  return { name: name.trim(), chap: { user: user.trim() || undefined, weakest } } as const;
+}
+
+/** The host as the cluster has added it, with the CHAP secret from the reply. */
+export function addedHost(input: HostInput, secret: string): NewHost {
+  const { name: given, chap } = hostFields(input);
+  // The cluster keeps iSCSI names in lower case.
+  const name = given.toLowerCase();
+  return { name, user: chap.user ?? name, secret, system: input.system };
+}
+
 /** Adds the host, and returns the CHAP secret that the cluster has generated for it. */
 export async function addHost(input: HostInput, replace: boolean): Promise<AdminReply<NewHost>> {
-  const user = input.user.trim();
-  const answer = await api("POST /v1/hosts", {
-    name: input.name.trim(),
-    chap: {
-      ...(user !== "" && { user }),
-      weakest: knowsOnlyMd5(input.system) ? "md5" : "sha256",
-    },
-    replace,
-    project: input.project,
-  });
-  if (!answer.ok) return answer;
-  const { host, secret } = answer.value;
-  const { name, chapUser = name } = host;
-  return { ok: true, value: { name, user: chapUser, secret: secret!, system: input.system } };
+  const { project } = input;
+  const answer = await api("POST /v1/hosts", { ...hostFields(input), replace, project });
+  return answer.ok ? { ok: true, value: addedHost(input, answer.value.secret!) } : answer;
 }
 
 function md5Text(system: HostSystem): string {

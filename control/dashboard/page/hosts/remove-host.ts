@@ -1,4 +1,3 @@
-import type { AdminReply } from "../../../api/api.ts";
 import type { Host } from "../../../api/resources/cluster-resources.ts";
 import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
@@ -7,19 +6,13 @@ import { html } from "../parts/html.ts";
 import { listed } from "../text/words.ts";
 import { hostTitle } from "./host-name.ts";
 
-/** Revokes the host's access to each volume, then removes the host. */
+/** Removes a host, with its access to each volume. */
 export function RemoveHost({ host, onClose }: { host: Host; onClose: () => void }) {
   const { say } = usePage();
   const title = hostTitle(host);
   const names = host.volumes.map(({ name }) => name);
   const force = host.connected.length > 0;
-  const act = async (): Promise<AdminReply<unknown>> => {
-    for (const name of names) {
-      const denied = await api("POST /v1/volumes/{name}/deny", { name, to: host.name, force });
-      if (!denied.ok) return denied;
-    }
-    return api("POST /v1/hosts/{name}/remove", { name: host.name });
-  };
+  const act = () => api("POST /v1/hosts/{name}/remove", { name: host.name, deny: true, force });
   const onDone = () => {
     say(`${title} is removed`);
     onClose();

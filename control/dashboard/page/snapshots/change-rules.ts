@@ -1,15 +1,13 @@
 import { useId, useState } from "preact/hooks";
-import type { AdminReply } from "../../../api/api.ts";
 import type { Journal, Schedule } from "../../../api/resources/snapshot-resources.ts";
 import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { listed } from "../text/words.ts";
-import { type Keep, usualKeep } from "./keep-rules.ts";
+import { type Keep, keepText, usualKeep } from "./keep-rules.ts";
 import { keepFields } from "./selector-fields.ts";
 
-const offered = ["hourly", "daily", "weekly"] as const;
 const windows: readonly (readonly [hours: number, text: string])[] = [
   [0, "Off"],
   [6, "6 hours"],
@@ -28,21 +26,19 @@ interface ChangeRulesProps {
 /** Edits a volume's snapshot schedule and the retention of its journal. */
 export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesProps) {
   const { say } = usePage();
-  const [keep, setKeep] = useState<Keep>(schedule?.keep ?? usualKeep);
-  const [hours, setHours] = useState((journal?.windowSeconds ?? 0) / 3600);
+  // What the user has not edited stays undefined, and so is not sent.
+  const [editedKeep, setKeep] = useState<Keep>();
+  const [editedHours, setHours] = useState<number>();
+  const keep = editedKeep ?? schedule?.keep ?? {};
+  const hours = editedHours ?? (journal?.windowSeconds ?? 0) / 3600;
+  const isKept = Object.keys(keep).length > 0;
   const id = useId();
   const volumes = schedule?.volumes ?? [volume];
-  const act = async (): Promise<AdminReply<unknown>> => {
-    const isKept = Object.keys(keep).length > 0;
-    const isNew = offered.some((period) => keep[period] !== schedule?.keep[period]);
-    if (isNew) {
-      const set = await api("POST /v1/schedules", { volumes, ...(isKept && { keep }) });
-      if (!set.ok) return set;
-    }
-    if (hours === (journal?.windowSeconds ?? 0) / 3600) return { ok: true, value: null };
-    const window =
-      hours === 0 ? {} : { windowSeconds: hours * 3600, everySeconds: journal?.everySeconds };
-    return api("POST /v1/volumes/{name}/journal", { name: volume, ...window });
+  const window = { windowSeconds: Math.round(hours * 3600), everySeconds: journal?.everySeconds };
+  const request = {
+    name: volume,
+    ...(editedKeep && { keep: isKept ? keep : null }),
+    ...(editedHours !== undefined && { journal: hours === 0 ? null : window }),
   };
   const onDone = () => {
     say(`The retention of ${volume} is saved`);
@@ -51,9 +47,14 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
   const isOffered = windows.some(([count]) => count === hours);
   const choices = isOffered ? windows : [...windows, [hours, `${hours} hours`] as const];
   return html`<${Confirm} title=${`Retention of ${volume}`} verb="Save" isDanger=${false}
-    act=${act} onDone=${onDone} onClose=${onClose}>
+    act=${() => api("POST /v1/volumes/{name}/retention", request)} onDone=${onDone} onClose=${onClose}>
     <fieldset><legend>Snapshots on a schedule</legend>
-      ${keepFields(offered, keep, setKeep)}
+      ${keepFields(keep, setKeep)}
+      ${
+        !isKept &&
+        html`<p class="hint">It has no schedule of its own. <button type="button" class="button small"
+        onClick=${() => setKeep(usualKeep)}>${keepText(usualKeep)}</button></p>`
+      }
       <p class="hint">How many to keep of each. Those that you take yourself stay until you delete them.</p>
       ${volumes.length > 1 && html`<p class="hint">This applies to ${listed(volumes)}, which share their snapshots.</p>`}
     </fieldset>

@@ -16,6 +16,15 @@ export type Keep = Schedule["keep"];
 
 export const usualKeep: Keep = { hourly: 48, daily: 14 };
 
+export type Selector = NonNullable<Schedule["selector"]>;
+
+/** Project and label identify a schedule. */
+export function isSameSelector(a: Selector, b: Selector | undefined): boolean {
+  return b !== undefined && a.project === b.project && a.label === b.label;
+}
+
+export const keepPeriods = periods.map(([period]) => period);
+
 /** Describes a retention policy, such as "Hourly for 48 hours, daily for 14 days". */
 export function keepText(keep: Keep): string {
   const parts = periods.flatMap(([period, word, unit]) => {

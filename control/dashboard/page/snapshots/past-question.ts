@@ -6,9 +6,8 @@ import { volumePath } from "../frame/places.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
-import { exactText } from "../text/date-time.ts";
 import { counted, listed } from "../text/words.ts";
-import { choiceOf, type RecoveryPoint } from "./recovery-points.ts";
+import { choiceOf, type RecoveryPoint, recoveryPointText } from "./recovery-points.ts";
 
 /** Actions on a snapshot or recovery point. Each needs a confirmation. */
 export type PastVerb = "rollback" | "clone" | "lock" | "delete";
@@ -24,7 +23,7 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   const [isForced, setForced] = useState(false);
   const { name, connected } = volume;
   const hosts = new Set(connected.map(({ host }) => host)).size;
-  const text = exactText(new Date(recoveryPoint.ms), now);
+  const text = recoveryPointText(recoveryPoint, now);
   const act = () =>
     api("POST /v1/volumes/{name}/rollback", {
       name: volume.uuid,
@@ -37,7 +36,7 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   };
   return html`<${Confirm} title=${`Roll back ${name}?`} verb="Roll back" mustType=${name}
     act=${act} onDone=${onDone} onClose=${onClose}>
-    <p>It returns to its state of <b>${text}</b>. Later writes are undone.</p>
+    <p>It returns to <b>${text}</b>. Later writes are undone.</p>
     ${
       hosts > 0 &&
       html`${notice("warning", html`<b>${counted(hosts, "host")} ${hosts === 1 ? "uses" : "use"} it now.</b> Unmount it there first.`)}
@@ -66,7 +65,7 @@ export function CloneVolume({ volume, recoveryPoint, onClose }: CloneProps) {
       ...(recoveryPoint && choiceOf(recoveryPoint)),
     });
   const when = recoveryPoint
-    ? html`was then: <b>${exactText(new Date(recoveryPoint.ms), now)}</b>`
+    ? html`was in <b>${recoveryPointText(recoveryPoint, now)}</b>`
     : "is now";
   const onDone = () => {
     say(`${name} is ready`);

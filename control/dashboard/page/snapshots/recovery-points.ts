@@ -1,4 +1,5 @@
 import type { Journal, Snapshot } from "../../../api/resources/snapshot-resources.ts";
+import { momentText } from "../text/date-time.ts";
 
 /** Finds recovery points among a volume's snapshots and in its journal. */
 
@@ -29,6 +30,16 @@ export function newestSnapshot({ snapshots }: Past): RecoveryPoint | null {
 /** The time of the journal's oldest recovery point, or null if there is none. */
 export function journalStart({ journal }: Past): number | null {
   return journal?.oldestAt === undefined ? null : Date.parse(journal.oldestAt);
+}
+
+/**
+ * The newest recovery point in the second that begins at `ms` or before it, as `--at` chooses. Null
+ * if there is none. A later one could hold the very data that the user wants to undo.
+ */
+export function recoveryPointAt(past: Past, ms: number): RecoveryPoint | null {
+  const lastMs = ms + 999;
+  if (lastMs >= (journalStart(past) ?? Infinity)) return { ms: lastMs, snapshot: null };
+  return past.snapshots.map(recoveryPointOf).find((point) => point.ms <= lastMs) ?? null;
 }
 
 /** The recovery point nearest to `ms`, or null if the volume has none. */
@@ -65,5 +76,13 @@ export function recoveryPointBeside(
 
 /** The fields that select a recovery point in a clone or rollback call. */
 export function choiceOf({ ms, snapshot }: RecoveryPoint): { snapshot: string } | { at: string } {
-  return snapshot === null ? { at: new Date(ms).toISOString() } : { snapshot: snapshot.name };
+  return snapshot === null ? { at: new Date(ms).toISOString() } : { snapshot: snapshot.id };
+}
+
+/** Names a recovery point, such as "snapshot monday of Today, 17:20:05". */
+export function recoveryPointText({ ms, snapshot }: RecoveryPoint, now: Date): string {
+  const time = momentText(new Date(ms), now);
+  return snapshot
+    ? `snapshot ${snapshot.name} of ${time}`
+    : `the last recovery point up to ${time}`;
 }

@@ -2,13 +2,14 @@ import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { usePage } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
-import { dayText, exactText, spanText } from "../text/date-time.ts";
+import { dayText, momentText, spanText } from "../text/date-time.ts";
 import type { PastVerb } from "./past-question.ts";
 import {
   journalStart,
   newestSnapshot,
   type Past,
   type RecoveryPoint,
+  recoveryPointAt,
   recoveryPointBeside,
   recoveryPointNear,
 } from "./recovery-points.ts";
@@ -33,13 +34,19 @@ interface TimeTravelProps {
 export function RecoveryTimeline({ volume, past, ask }: TimeTravelProps) {
   const { now, mayChange } = usePage();
   const [span, setSpan] = useState<number>(spans[1].ms);
-  const [chosen, choose] = useState<RecoveryPoint | null>(null);
+  const [chosen, setChosen] = useState<RecoveryPoint | null>(null);
+  /** A typed time that lies before all recovery points. */
+  const [missedMs, setMissed] = useState<number | null>(null);
+  const choose = (point: RecoveryPoint | null) => {
+    setChosen(point);
+    setMissed(null);
+  };
   const end = now.getTime();
   const recoveryPoint =
     chosen ?? newestSnapshot(past) ?? recoveryPointNear(past, end - 10 * unitMs);
   if (recoveryPoint === null) return null;
   const placeOf = (ms: number) => `${Math.min(100, Math.max(0, 100 * (1 - (end - ms) / span)))}%`;
-  const text = exactText(new Date(recoveryPoint.ms), now);
+  const text = momentText(new Date(recoveryPoint.ms), now);
   const onKeyDown = (event: KeyboardEvent) => {
     const isBack = event.key === "ArrowLeft" || event.key === "ArrowDown";
     if (!isBack && event.key !== "ArrowRight" && event.key !== "ArrowUp") return;
@@ -49,7 +56,8 @@ export function RecoveryTimeline({ volume, past, ask }: TimeTravelProps) {
   const onInput = (event: Event) =>
     choose(recoveryPointNear(past, end - span + Number(typed(event)) * unitMs));
   const onTyped = (ms: number) => {
-    const found = recoveryPointNear(past, Math.min(end, ms)) ?? recoveryPoint;
+    const found = recoveryPointAt(past, Math.min(end, ms));
+    if (found === null) return setMissed(ms);
     choose(found);
     setSpan((spans.find(({ ms }) => end - found.ms < ms) ?? spans.at(-1)!).ms);
   };
@@ -74,12 +82,17 @@ export function RecoveryTimeline({ volume, past, ask }: TimeTravelProps) {
       )}
       <input type="range" aria-label="Recovery point" aria-valuetext=${text} min="0" max=${span / unitMs}
         value=${(recoveryPoint.ms - end + span) / unitMs} onInput=${onInput} onKeyDown=${onKeyDown} />
-      <i class="chosen" style=${{ left: placeOf(recoveryPoint.ms) }}></i>
+      ${missedMs === null && html`<i class="chosen" style=${{ left: placeOf(recoveryPoint.ms) }}></i>`}
     </div>
     <footer class="recovery-point">
-      <span aria-live="polite"><b>${text}</b> <small>${originOf(recoveryPoint)}, ${spanText((end - recoveryPoint.ms) / 1000)} ago</small></span>
+      <span aria-live="polite">${
+        missedMs === null
+          ? html`<b>${text}</b> <small>${originOf(recoveryPoint)}, ${spanText((end - recoveryPoint.ms) / 1000)} ago</small>`
+          : `There is no snapshot or recovery point from ${momentText(new Date(missedMs), now)} or before.`
+      }</span>
       ${
         mayChange &&
+        missedMs === null &&
         html`<span class="actions">
           <button class="button danger" onClick=${() => ask("rollback", recoveryPoint)}>Roll back ${volume.name}</button>
           <button class="button" onClick=${() => ask("clone", recoveryPoint)}>Clone</button></span>`

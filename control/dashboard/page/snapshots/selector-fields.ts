@@ -4,11 +4,9 @@ import { usePage } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
 import { capital, counted } from "../text/words.ts";
-import type { Keep } from "./keep-rules.ts";
+import { type Keep, keepPeriods, type Selector } from "./keep-rules.ts";
 
 /** What the schedules of snapshots and of backups share: selectors, and retention. */
-
-export type Selector = NonNullable<Schedule["selector"]>;
 
 const conditions = [
   ["project", "of project"],
@@ -25,7 +23,8 @@ interface SelectorFieldsProps {
   readonly selector: Selector;
   /** Project and label identify a schedule, so those of an existing one cannot be edited. */
   readonly isNew: boolean;
-  readonly onChange: (selector: Selector) => void;
+  /** Gets only the condition that was edited. */
+  readonly onChange: (edited: Selector) => void;
 }
 
 export function SelectorFields({ selector, isNew, onChange }: SelectorFieldsProps) {
@@ -37,22 +36,18 @@ export function SelectorFields({ selector, isNew, onChange }: SelectorFieldsProp
       ([key, words]) => html`<label>${capital(words)}
         <input class="field" autocomplete="off" spellcheck=${false} aria-describedby=${id}
           value=${selector[key] ?? ""} disabled=${!isNew && key !== "exceptLabel"}
-          onInput=${(event: Event) => onChange({ ...selector, [key]: typed(event) || undefined })} /></label>`,
+          onInput=${(event: Event) => onChange({ [key]: typed(event) || undefined })} /></label>`,
     )}</div>
     <p class="hint" id=${id}>Each condition is optional. A label is KEY=VALUE, or KEY for any value.</p></fieldset>`;
 }
 
 /** A field for each period. A count of 0 takes the period out of the rule. */
-export function keepFields(
-  periods: readonly (keyof Keep)[],
-  keep: Keep,
-  onChange: (keep: Keep) => void,
-) {
+export function keepFields(keep: Keep, onChange: (keep: Keep) => void) {
   const onCount = (period: keyof Keep, text: string) => {
     const { [period]: _, ...others } = keep;
     onChange(Number(text) > 0 ? { ...others, [period]: Number(text) } : others);
   };
-  return html`<div class="counts">${periods.map(
+  return html`<div class="counts">${keepPeriods.map(
     (period) => html`<label>${capital(period)}
       <input class="field" type="number" min="0" max="512" value=${keep[period] ?? 0}
         onInput=${(event: Event) => onCount(period, typed(event))} /></label>`,

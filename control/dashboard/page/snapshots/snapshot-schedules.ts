@@ -5,10 +5,9 @@ import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
-import { keepText, usualKeep } from "./keep-rules.ts";
+import { notice } from "../parts/notice.ts";
+import { isSameSelector, type Keep, keepText, type Selector, usualKeep } from "./keep-rules.ts";
 import { keepFields, SelectorFields, selectorPanel, selectorText } from "./selector-fields.ts";
-
-const periods = ["hourly", "daily", "weekly", "monthly", "yearly"] as const;
 
 /** Lists and edits the snapshot schedules for a project, a label or all volumes. */
 export function SnapshotSchedules() {
@@ -19,13 +18,25 @@ export function SnapshotSchedules() {
   const describe = ({ keep }: Schedule) => keepText(keep);
   return html`${selectorPanel("Snapshot schedules", schedules.value, describe, mayChange ? ask : null)}
     ${mayChange && html`<p><button class="button small" onClick=${() => ask("new")}>Schedule snapshots</button></p>`}
-    ${asked !== null && html`<${Edit} schedule=${asked === "new" ? null : asked} onClose=${() => ask(null)} />`}`;
+    ${asked !== null && html`<${Edit} schedule=${asked === "new" ? null : asked} planned=${schedules.value} onClose=${() => ask(null)} />`}`;
 }
 
-function Edit({ schedule, onClose }: { schedule: Schedule | null; onClose: () => void }) {
-  const { say } = usePage();
-  const [selector, setSelector] = useState(schedule?.selector ?? {});
-  const [keep, setKeep] = useState(schedule?.keep ?? usualKeep);
+interface EditProps {
+  readonly schedule: Schedule | null;
+  readonly planned: readonly Schedule[];
+  readonly onClose: () => void;
+}
+
+/** A value that the user has not edited is that of the schedule which saving would change. */
+function Edit({ schedule, planned, onClose }: EditProps) {
+  const { say, session } = usePage();
+  const [edited, setEdited] = useState<Selector>(
+    schedule?.selector ?? { project: session.project },
+  );
+  const [editedKeep, setKeep] = useState<Keep>();
+  const present = planned.find(({ selector }) => isSameSelector(edited, selector));
+  const selector = { ...present?.selector, ...edited };
+  const keep = editedKeep ?? present?.keep ?? usualKeep;
   const isKept = Object.keys(keep).length > 0;
   const removal = { selector: { ...selector, exceptLabel: undefined } };
   const onDone = () => {
@@ -34,9 +45,11 @@ function Edit({ schedule, onClose }: { schedule: Schedule | null; onClose: () =>
   };
   return html`<${Confirm} title="Schedule snapshots" verb="Save" isDanger=${false}
     act=${() => api("POST /v1/schedules", isKept ? { selector, keep } : removal)} onDone=${onDone} onClose=${onClose}>
-    <${SelectorFields} selector=${selector} isNew=${schedule === null} onChange=${setSelector} />
+    <${SelectorFields} selector=${selector} isNew=${schedule === null}
+      onChange=${(more: Selector) => setEdited({ ...edited, ...more })} />
     <fieldset><legend>Retention: how many snapshots to keep</legend>
-      ${keepFields(periods, keep, setKeep)}
+      ${keepFields(keep, setKeep)}
       <p class="hint">With 0 everywhere, the schedule is removed, and its snapshots stay.</p></fieldset>
+    ${schedule === null && present && notice("plain", "These volumes have a schedule already. Saving changes that one.")}
   <//>`;
 }

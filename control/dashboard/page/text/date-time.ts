@@ -50,6 +50,11 @@ export function exactText(at: Date, now: Date): string {
   return `${dayText(at, now)}, ${clockText(at)}`;
 }
 
+/** Formats a time to the second, such as "Today, 17:20:05". */
+export function momentText(at: Date, now: Date): string {
+  return `${dayText(at, now)}, ${secondText(at)}`;
+}
+
 /** Formats a time as "17:20" if it is today, and otherwise as "Tue, 17:20". */
 export function sinceText(at: Date, now: Date): string {
   return daysBetween(at, now) === 0 ? clockText(at) : exactText(at, now);

@@ -1,10 +1,10 @@
 import { useState } from "preact/hooks";
 import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
-import { type NewHost, usePage } from "../frame/page-context.ts";
+import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { hasOnlyGrants, hostTitle, sortedHosts } from "../hosts/host-name.ts";
-import { addHost, emptyHost, HostFields } from "../hosts/new-host.ts";
+import { addedHost, emptyHost, HostFields, hostFields } from "../hosts/new-host.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { refusalNotice } from "../parts/notice.ts";
@@ -15,7 +15,6 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const hosts = useList("GET /v1/hosts", {}, volume);
   const [chosen, choose] = useState("");
   const [input, setInput] = useState(emptyHost);
-  const [added, setAdded] = useState<NewHost | null>(null);
   const [terms, setTerms] = useState({ exclusive: false, readOnly: false });
   const [trusted, trust] = useState<string>();
   const { isBusy, refusal, carryOut } = useChange();
@@ -31,13 +30,11 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const hostProject = trusted === owner ? owner : undefined;
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    // If an earlier attempt added the host but failed to grant access, do not add it again.
-    const made = isNew ? (added ?? (await carryOut(addHost(input, false)))) : null;
-    if (isNew && made === null) return;
-    setAdded(made);
-    const to = made?.name ?? chosen;
-    const reply = api("POST /v1/volumes/{name}/allow", { name: volume, to, hostProject, ...terms });
-    if ((await carryOut(reply)) === null) return;
+    const { name: to, chap } = isNew ? hostFields(input) : { name: chosen, chap: undefined };
+    const request = { name: volume, to, chap, hostProject, ...terms };
+    const reply = await carryOut(api("POST /v1/volumes/{name}/allow", request));
+    if (reply === null) return;
+    const made = isNew ? addedHost(input, reply.secret!) : null;
     const title = made?.user ?? hostTitle(known.find((host) => host.name === to)!);
     say(`${title} may use ${volume}`);
     if (made === null) onClose();

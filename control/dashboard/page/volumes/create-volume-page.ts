@@ -3,12 +3,12 @@ import type { Host } from "../../../api/resources/cluster-resources.ts";
 import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { portalsOf } from "../cluster/portals.ts";
-import { type NewHost, usePage } from "../frame/page-context.ts";
+import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { ProjectChoice } from "../frame/project-choice.ts";
 import { useTitle } from "../frame/title.ts";
 import { hostTitle, sortedHosts } from "../hosts/host-name.ts";
-import { addHost, emptyHost, HostFields } from "../hosts/new-host.ts";
+import { addedHost, emptyHost, HostFields, hostFields } from "../hosts/new-host.ts";
 import { useChange } from "../parts/dialog.ts";
 import { loadingRows } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
@@ -21,12 +21,6 @@ import { protectionChoice } from "./protection-choice.ts";
 import { type VolumeInput, whatYouGet } from "./what-you-get.ts";
 
 const newHostChoice = "new";
-
-/** The creation steps that have already succeeded. A retry skips them. */
-interface Done {
-  readonly volume?: string;
-  readonly host?: NewHost;
-}
 
 export function CreateVolumePage() {
   const { live, session, mayChange, go } = usePage();
@@ -41,7 +35,6 @@ export function CreateVolumePage() {
   });
   const [hosts, setHosts] = useState<readonly string[]>([]);
   const [newHost, setNewHost] = useState(emptyHost);
-  const [done, setDone] = useState<Done>({});
   const { isBusy, refusal, carryOut } = useChange();
   const known = useList("GET /v1/hosts", {}, "");
   const projects = useList("GET /v1/projects", {}, "");
@@ -52,30 +45,19 @@ export function CreateVolumePage() {
 
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const sizeBytes = sizeBytesOf(input.size) ?? 0;
-    if (done.volume !== name) {
-      const { copies, code, compress, encrypt } = input;
-      const made = await carryOut(
-        api("POST /v1/volumes", { name, sizeBytes, copies, code, compress, encrypt, project }),
-      );
-      if (made === null) return;
-      setDone({ ...done, volume: name });
-    }
-    if (input.snapshots) {
-      const schedule = { volumes: [name], keep: usualKeep };
-      if ((await carryOut(api("POST /v1/schedules", schedule))) === null) return;
-    }
-    let added = done.host;
-    if (hosts.includes(newHostChoice) && added === undefined) {
-      added = (await carryOut(addHost({ ...newHost, project }, false))) ?? undefined;
-      if (added === undefined) return;
-      setDone({ volume: name, host: added });
-    }
-    const allowed = hosts.filter((host) => host !== newHostChoice);
-    for (const to of [...allowed, ...(added === undefined ? [] : [added.name])]) {
-      if ((await carryOut(api("POST /v1/volumes/{name}/allow", { name, to }))) === null) return;
-    }
-    go(`${volumePath(name)}/attach`, added === undefined ? {} : { newHost: added });
+    const { copies, code, compress, encrypt } = input;
+    const added = hosts.includes(newHostChoice) ? hostFields(newHost) : undefined;
+    const made = await carryOut(
+      api("POST /v1/volumes", {
+        ...{ name, sizeBytes: sizeBytesOf(input.size) ?? 0, project },
+        ...{ copies, code, compress, encrypt },
+        keep: input.snapshots ? usualKeep : undefined,
+        hosts: hosts.filter((host) => host !== newHostChoice),
+        ...(added && { newHost: added.name, chap: added.chap }),
+      }),
+    );
+    if (made === null) return;
+    go(`${volumePath(name)}/attach`, added ? { newHost: addedHost(newHost, made.secret!) } : {});
   };
 
   const toggle = (host: string) =>
@@ -123,7 +105,7 @@ export function CreateVolumePage() {
         ${refusalNotice(refusal)}
         <div class="actions start">
           <button class="button main" disabled=${isBusy || !mayChange}>Create volume</button>
-          <a class="button quiet" href="/volumes">Cancel</a>
+          ${!isBusy && html`<a class="button quiet" href="/volumes">Cancel</a>`}
         </div>
       </form>
       ${whatYouGet(input, live.overview)}
