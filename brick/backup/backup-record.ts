@@ -37,6 +37,8 @@ const backupSchema = z.object({
     name: z.string(),
     /** When the snapshot was taken, in ms since 1970. */
     takenMs: count.max(Date.UTC(10_000, 0) - 1),
+    /** The cluster's time then, by which the backup ages. */
+    clusterMs: count.optional(),
     /** The number of volumes in the snapshot. Each gets its own backup. */
     volumeCount: count,
   }),

@@ -1,12 +1,13 @@
-import { type KeepRule, keptBy } from "../cluster/records/keep-rule.ts";
+import { type KeepRule, retainedBy, type WithGrace } from "../cluster/records/keep-rule.ts";
 import { backupIdOf, backupsFolder, locksFolder, type NamedBackup } from "./backup-record.ts";
 import type { Repository } from "./repository.ts";
 import { repositoryFileName, scriptName } from "./repository-file.ts";
+import { isForked, type KnownSeries } from "./series.ts";
 import { canReadVersions, StoreError } from "./store/backup-store.ts";
 import { storeNowMs, storeNowOrEarlierMs } from "./store-time.ts";
 import { packsOf } from "./used-places.ts";
 
-/** Which backups are kept: locks, retention and deletion. All times are those of the store. */
+/** Which backups are kept: locks, retention and deletion. Locks go by the time of the store. */
 
 const reserveMs = 3 * 24 * 3_600_000;
 /** No lock can be shortened, so a reservation trusts a store's date only this far ahead. */
@@ -127,11 +128,15 @@ export async function unlessDenied(change: Promise<void>): Promise<void> {
   }
 }
 
-interface Retention {
+export interface Retention extends WithGrace {
   readonly keep: KeepRule;
+  /** The cluster's time. */
+  readonly nowMs?: number;
+  /** What the cluster knows of each volume's backups, by uuid. Nothing else expires. */
+  readonly known?: { readonly [uuid: string]: KnownSeries };
   /** The id of the selector schedule that has this rule. Absent for one that names volumes. */
   readonly schedule?: string | undefined;
-  /** The object names of the backups that are in use. */
+  /** The backups that volumes are being restored from. */
   readonly used: readonly string[];
 }
 
@@ -144,8 +149,9 @@ export async function expireBackups(
   { clusterId, uuids }: { readonly clusterId: string; readonly uuids: readonly string[] },
   retention: Retention,
 ): Promise<void> {
-  const ours = (await listBackups(repository))
-    .filter(({ record }) => record.clusterId === clusterId && uuids.includes(record.volume.uuid))
+  const listed = await listBackups(repository);
+  const ours = uuids
+    .flatMap((uuid) => knownAmong(backupsOf(listed, clusterId, uuid), retention.known?.[uuid]))
     .sort((a, b) => b.record.sequence - a.record.sequence);
   // A project can take the uuid of another's destroyed volume, and must not displace its backups.
   const series = Map.groupBy(
@@ -161,19 +167,30 @@ export async function expireBackups(
   await repository.objects.remove(names);
 }
 
+export function backupsOf(listed: readonly NamedBackup[], clusterId: string, uuid: string) {
+  return listed.filter(
+    ({ record }) => record.clusterId === clusterId && record.volume.uuid === uuid,
+  );
+}
+
+/** A copy of the cluster may have made a backup since this one's run began. */
+function knownAmong(backups: readonly NamedBackup[], known: KnownSeries | undefined) {
+  if (known === undefined) return backups;
+  return isForked(backups, known)
+    ? []
+    : backups.filter(({ record }) => record.sequence >= known.firstSequence);
+}
+
 /** `backups` are those of one volume, newest first. */
-function expiredAmong(backups: readonly NamedBackup[], { keep, schedule, used }: Retention) {
+function expiredAmong(backups: readonly NamedBackup[], retention: Retention) {
+  const { schedule, used, nowMs = 0 } = retention;
   const taken = backups
     .filter(({ record }) => record.isScheduled && record.schedule === schedule)
-    .map(({ name, record: { snapshot } }) => ({
-      name,
-      takenMs: snapshot.takenMs,
-      id: snapshot.id,
-    }));
+    .map(({ name, record }) => ({ ...record.snapshot, name }));
   // Retain by snapshot id, since a snapshot may have several backups and only one may be intact.
   const kept = new Set([
     backups[0]?.record.snapshot.id,
-    ...keptBy(keep, taken).map(({ id }) => id),
+    ...[...retainedBy(retention, taken, nowMs)].map(({ id }) => id),
   ]);
   return taken.filter(({ name, id }) => !kept.has(id) && !used.includes(name));
 }

@@ -8,6 +8,7 @@ import {
   repositoryById,
   workKeyOf,
 } from "../../brick/cluster/records/backups.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { CommandOf } from "../state/commands.ts";
 import type { SealedRepository } from "./repository-keys.ts";
 
@@ -24,8 +25,8 @@ export interface VerifyDeps {
 }
 
 /**
- * Verifies a share of a repository's data, and records the result in the cluster state. Rejects if
- * it has moved since `repository`, which must be the record that `access` came from.
+ * Verifies the next share of a repository's data, and records the result in the cluster state.
+ * Rejects if it has moved since `repository`, which must be the record that `access` came from.
  */
 export async function verifyRepository(
   { worker, state, submit }: VerifyDeps,
@@ -37,8 +38,10 @@ export async function verifyRepository(
   const before = new Set(state().backedUp.map(idStartOf));
   const { id } = repository;
   const workKey = workKeyOf(repository);
+  const day = Math.floor(state().wallTimeMs / 86_400_000);
+  const from = repositoryById(state(), id)?.checkedTo ?? (day * share) % 1;
   // No listing of its own: a store could show there what it has kept out of the verification.
-  const { checked: found, ...verified } = await worker.verify(access, share);
+  const { checked: found, ...verified } = await worker.verify(access, share, from);
   if (workKey !== workKeyOf(repositoryById(state(), id))) {
     throw new Error("the repository was moved or forgotten meanwhile");
   }
@@ -52,18 +55,24 @@ export async function verifyRepository(
     return { ...describe(state(), known), goneAfterMs };
   });
   const damaged = [...verified.damaged, ...vanished];
-  await submit({ type: "noteRepository", id, damagedCount: damaged.length });
+  const read = hasFeature(state(), "keptHistory") && { checkedTo: (from + share) % 1 };
+  await submit({ type: "noteRepository", id, damagedCount: damaged.length, ...read });
   for (const known of gone) await submit(goneCommand(state(), known, found));
   return { readBytes: verified.readBytes, damaged };
 }
 
-/** Replaces the record of a backup that is gone by that of the newest one `left`, if any. */
+/**
+ * Replaces the record of a backup that is gone by that of the newest older one `left`, if any. A
+ * later one is the work of a copy of the cluster.
+ */
 export function goneCommand(
   { clusterId }: ClusterState,
-  { repository, uuid, snapshot }: BackedUpRecord,
+  { repository, uuid, snapshot, takenMs }: BackedUpRecord,
   left: readonly FoundBackup[],
 ): CommandOf<"noteBackupGone"> {
-  const next = left.find((backup) => backup.uuid === uuid && backup.clusterId === clusterId);
+  const next = left.find(
+    (backup) => backup.uuid === uuid && backup.clusterId === clusterId && backup.takenMs <= takenMs,
+  );
   const older = next
     ? { snapshot: next.snapshot, digest: next.digest, takenMs: next.takenMs }
     : null;

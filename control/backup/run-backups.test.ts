@@ -116,7 +116,8 @@ test("a selector's run marks its backups, and expires them by that schedule's re
   scene.takeSnapshotOf(scene.beginRun([red], { scheduled: true, schedule }));
   await scene.pass(minute);
   const kept = { clusterId: scene.state.clusterId, uuids: [red], keep, schedule, used: [] };
-  assert.deepEqual([marks, scene.expired], [[schedule], [kept]]);
+  assert.deepEqual([marks, scene.expired.length], [[schedule], 1]);
+  assert.partialDeepStrictEqual(scene.expired[0], kept);
 });
 
 test("a failed backup is retried with exponential backoff", async () => {

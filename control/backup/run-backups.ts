@@ -1,4 +1,5 @@
 import { oversizeText } from "../../brick/backup/digest.ts";
+import type { KnownSeries } from "../../brick/backup/series.ts";
 import { isRefusal, StoreError } from "../../brick/backup/store/backup-store.ts";
 import type {
   BackupReport,
@@ -15,6 +16,7 @@ import {
 } from "../../brick/cluster/cluster-state.ts";
 import {
   type BackupRunRecord,
+  newestBackup,
   type RepositoryRecord,
   repositoryById,
   workKeyOf,
@@ -24,6 +26,7 @@ import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { backoffMs, pauseFor } from "../../brick/platform/pause.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Worker, Workers } from "../../brick/platform/workers.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { SnapshotFault } from "../../brick/volume/snapshot/snapshot-fault.ts";
 import { backupFaultMax } from "../state/backups/backup-schema.ts";
@@ -184,7 +187,7 @@ export class BackupRunner {
       if (!(await this.#end(active, done))) return;
       // This brick's copy of the state may still list the run, so keep it from starting again.
       this.#pauses.set(run.id, { failures: 0, untilMs: Number.POSITIVE_INFINITY });
-      await this.#expire(run, repository);
+      await this.#expire(run, repository, done);
     } catch (error) {
       const why = storeFaultText(error, repository.address, this.#deps.self);
       if (!abort.signal.aborted) this.#loop.noteError(`${repository.name}: ${why}`, error, run.id);
@@ -213,10 +216,10 @@ export class BackupRunner {
       if (fault !== null) active.unfit.set(uuid, fault);
     }
     if (active.unfit.size > 0) throw new Error("a volume is too large");
-    const { id, name, takenMs, volumes } = snapshot;
+    const { id, name, takenMs, clusterMs, volumes } = snapshot;
     return worker.run(access, {
       clusterId: state().clusterId,
-      snapshot: { id, name, takenMs, volumeCount: Object.keys(volumes).length },
+      snapshot: { id, name, takenMs, clusterMs, volumeCount: Object.keys(volumes).length },
       isScheduled: active.run.scheduled,
       schedule: active.run.schedule,
       rateBytes: repository.rateBytes,
@@ -240,9 +243,7 @@ export class BackupRunner {
     return uuids
       .filter((uuid) => volumes[uuid] !== undefined)
       .map((uuid) => {
-        const last = state.backedUp.find(
-          (backup) => backup.uuid === uuid && backup.repository === repository,
-        );
+        const last = newestBackup(state, uuid, repository);
         const isThere =
           last !== undefined && !last.isNoBase && snapshotById(state, last.snapshot) !== undefined;
         const older = isThere ? last.snapshot : "";
@@ -256,7 +257,8 @@ export class BackupRunner {
         });
         const { name = uuid, project, labels } = keptVolume(state, uuid) ?? {};
         const { takenMs } = volumes[uuid]!;
-        return { uuid, name, project, labels, takenMs, base: isThere ? last.digest : "", source };
+        const [base, known] = [isThere ? last.digest : "", knownSeries(state, active.run, uuid)];
+        return { uuid, name, project, labels, takenMs, base, known, source };
       });
   }
 
@@ -279,11 +281,12 @@ export class BackupRunner {
       const share = Math.round(sentBytes / backups.length);
       this.sentBytes.set(key, (this.sentBytes.get(key) ?? 0) + share);
     }
+    const hasSeries = hasFeature(this.#deps.state(), "keptHistory");
     while (!abort.signal.aborted) {
       const command = {
         type: "endBackup",
         id: run.id,
-        backups: [...backups],
+        backups: hasSeries ? backups : backups.map(({ uuid, digest }) => ({ uuid, digest })),
         sentBytes,
       } as const;
       const result = await this.#deps.submit(command);
@@ -305,14 +308,21 @@ export class BackupRunner {
   }
 
   /** Deletes the backups that the schedule's retention rule does not keep. */
-  async #expire(run: BackupRunRecord, repository: RepositoryRecord): Promise<void> {
+  async #expire(
+    run: BackupRunRecord,
+    repository: RepositoryRecord,
+    done: BackupRunDone,
+  ): Promise<void> {
     const { state, keys, worker } = this.#deps;
     const access = keys.accessTo(repository);
     const retention = retentionOf(state(), run);
     if (retention === undefined || access === null) return;
     try {
       const used = [...backupsInUse(state(), repository.id).keys()];
-      await worker.expire(access, { clusterId: state().clusterId, ...retention, used });
+      const { clusterId, clusterTimeMs: nowMs } = state();
+      const known = seriesAfter(state(), run, done);
+      const uuids = retention.uuids.filter((uuid) => uuid in known);
+      await worker.expire(access, { ...retention, clusterId, uuids, known, nowMs, used });
     } catch (error) {
       // The next backup retries, and some repositories forbid deletes on purpose.
       const why = storeFaultText(error, repository.address, this.#deps.self);
@@ -349,13 +359,30 @@ export class BackupRunner {
 /** The retention to apply after a run, if its volumes have a schedule. */
 function retentionOf(state: ClusterState, { repository, schedule, uuids }: BackupRunRecord) {
   if (schedule !== undefined) {
-    const keep = selectorScheduleById(state, schedule, repository)?.keep;
-    return keep && { uuids, keep, schedule };
+    const { keep, grace } = selectorScheduleById(state, schedule, repository) ?? {};
+    return keep && { uuids, keep, schedule, ...(grace && { grace }) };
   }
-  const named = state.backupSchedules.find(
+  return state.backupSchedules.find(
     (other) => other.repository === repository && other.uuids.some((uuid) => uuids.includes(uuid)),
   );
-  return named && { uuids: named.uuids, keep: named.keep };
+}
+
+function knownSeries(state: ClusterState, run: BackupRunRecord, uuid: string): KnownSeries {
+  const newest = newestBackup(state, uuid, run.repository);
+  const unrecorded = [...(repositoryById(state, run.repository)?.abandoned ?? []), run.snapshot];
+  return { firstSequence: newest?.fork?.firstSequence ?? 0, newest, unrecorded };
+}
+
+/** The series of the run's volumes, by uuid. `state` need not have the end of the run yet. */
+function seriesAfter(state: ClusterState, run: BackupRunRecord, { backups }: BackupRunDone) {
+  const newest = { snapshot: run.snapshot, takenMs: 0 };
+  const unrecorded = repositoryById(state, run.repository)?.abandoned ?? [];
+  return Object.fromEntries(
+    backups.map(({ uuid, firstSequence = knownSeries(state, run, uuid).firstSequence }) => [
+      uuid,
+      { firstSequence, newest, unrecorded },
+    ]),
+  );
 }
 
 /** Wraps a snapshot so that `failed` is called when it cannot be read. */

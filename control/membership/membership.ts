@@ -332,10 +332,12 @@ export function shouldCommitTime(state: ClusterState, clusterNowMs: number): boo
   );
 }
 
-/** Whether snapshot locks or the ages of recovery points depend on the cluster time. */
-function countsTime({ journals, snapshots, clusterTimeMs }: ClusterState): boolean {
-  if (Object.keys(journals).length > 0) return true;
-  return snapshots.some(({ lockedUntilMs }) => lockedUntilMs > clusterTimeMs);
+/** Whether snapshot locks or the ages of history depend on the cluster time. */
+function countsTime(state: ClusterState): boolean {
+  const { journals, schedules, backupSchedules, selectorSchedules = [] } = state;
+  const rules = [Object.keys(journals), schedules, backupSchedules, selectorSchedules];
+  if (rules.some(({ length }) => length > 0)) return true;
+  return state.snapshots.some(({ lockedUntilMs }) => lockedUntilMs > state.clusterTimeMs);
 }
 
 /** Called when a `brickDown` has been applied or refused. */

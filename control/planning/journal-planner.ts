@@ -7,7 +7,7 @@ import { newestRecoveryPoint } from "../../brick/cluster/recovery-points.ts";
 import { isCrowded } from "../state/limits/shares.ts";
 import { tenantOf } from "../state/limits/usage.ts";
 import { isInconsistent } from "../state/mirrors/mirror-rules.ts";
-import { thinned } from "../state/snapshots/journal-commands.ts";
+import { hasEnded, thinned } from "../state/snapshots/journal-commands.ts";
 import { snapshotObstacle } from "../state/snapshots/snapshot-commands.ts";
 
 /** Decides when journals get recovery points, and when they are trimmed. */
@@ -23,6 +23,7 @@ export function recoveryPointsDue(
 ): string[] {
   const due = Object.entries(state.journals).filter(([uuid, journal]) => {
     const volume = volumeByUuid(state, uuid);
+    if (journal.windowMs === 0) return false;
     if (volume === undefined || snapshotObstacle(state, volume) !== null) return false;
     if (isInconsistent(state, uuid) || isCrowded(state, tenantOf(volume))) return false;
     const newest = newestRecoveryPoint(journal);
@@ -36,5 +37,5 @@ export function recoveryPointsDue(
 
 /** Whether the journal has recovery points that have expired, or are too dense for their age. */
 export function isTrimDue(journal: JournalRecord, nowMs: number): boolean {
-  return thinned(journal, { nowMs }) !== journal;
+  return hasEnded(journal, nowMs) || thinned(journal, { nowMs }) !== journal;
 }

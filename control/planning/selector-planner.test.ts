@@ -346,7 +346,7 @@ test("status reports a volume whose only backup is old, until it has a schedule"
 
 test("each kind of retention warns when it gets shorter, and only then", () => {
   const uuids = [red];
-  const backups = /the next backup expires those that only hourly=4 keeps/;
+  const backups = /the backups that only hourly=4 keeps may expire/;
   const kinds: [(hours: number) => Command, RegExp][] = [
     [(hours) => ({ type: "setSchedule", uuids, keep: { hourly: hours } }), /deletes 2 snapshots/],
     [(hours) => schedule({}, { hourly: hours }), /of all volumes .* deletes 4 snapshots/],

@@ -1,8 +1,9 @@
-import type { KeepRule } from "../../cluster/records/keep-rule.ts";
 import type { Labels } from "../../cluster/records/labels.ts";
 import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
 import type { Progress } from "../../metrics/progress.ts";
 import type { FoundBackup } from "../found-backup.ts";
+import type { Retention } from "../retention.ts";
+import type { KnownSeries } from "../series.ts";
 import { StoreError } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { StoreCheck } from "../store/test-store.ts";
@@ -46,8 +47,8 @@ export interface BackupWorker {
     access: RepositoryAccess,
     isNow: boolean,
   ): Promise<{ freedBytes: number; laterBytes: number }>;
-  /** Verifies a share of the data, from 0 to 1, and returns the damaged backups. */
-  verify(access: RepositoryAccess, share: number): Promise<VerifiedBackups>;
+  /** Verifies a share of the data that begins at `from`. Both are from 0 to 1. */
+  verify(access: RepositoryAccess, share: number, from?: number): Promise<VerifiedBackups>;
   /** Backs up the volumes, and resolves once all of them are durable in the repository. */
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone>;
   /** The digest that backups of the snapshot have, as 64 hex digits. Reads all its data. */
@@ -90,15 +91,10 @@ export interface VerifiedBackups {
   readonly damaged: FoundBackup[];
 }
 
-export interface KeptBackups {
+export interface KeptBackups extends Retention {
   readonly clusterId: string;
   /** The retention rule applies to each of these volumes separately. */
   readonly uuids: readonly string[];
-  readonly keep: KeepRule;
-  /** The id of the selector schedule whose backups expire. Absent for one that names volumes. */
-  readonly schedule?: string | undefined;
-  /** Backups to keep regardless of the rule, because volumes are being restored from them. */
-  readonly used: readonly string[];
 }
 
 export interface BackupRun {
@@ -109,6 +105,7 @@ export interface BackupRun {
     readonly id: string;
     readonly name: string;
     readonly takenMs: number;
+    readonly clusterMs?: number | undefined;
     /** The number of volumes in the snapshot. Each gets its own backup. */
     readonly volumeCount: number;
   };
@@ -139,6 +136,8 @@ export interface VolumeToBackUp {
   readonly takenMs?: number | undefined;
   /** The digest of the earlier backup that `source` compares with, or "" for a full backup. */
   readonly base: string;
+  /** What the cluster knows of the volume's earlier backups. */
+  readonly known?: KnownSeries;
   readonly source: SnapshotSource;
 }
 
@@ -151,6 +150,13 @@ export interface BackupReport {
 }
 
 export interface BackupRunDone {
-  readonly backups: readonly { readonly uuid: string; readonly digest: string }[];
+  readonly backups: readonly MadeBackup[];
   readonly sentBytes: number;
+}
+
+export interface MadeBackup {
+  readonly uuid: string;
+  readonly digest: string;
+  /** The backup's sequence number, if it begins a new series because history has forked. */
+  readonly firstSequence?: number;
 }

@@ -12,6 +12,7 @@ import { prune, pruneNow } from "../prune.ts";
 import { DamagedBackupError, Repository, unlessDamagedBackup } from "../repository.ts";
 import { type Guide, readRepositoryFile, writeRepositoryFile } from "../repository-file.ts";
 import {
+  backupsOf,
   expireBackups,
   listBackups,
   lockBackup,
@@ -19,6 +20,7 @@ import {
   reserveBackup,
   unlessDenied,
 } from "../retention.ts";
+import { isForked } from "../series.ts";
 import { digestOfSource } from "../source-digest.ts";
 import { type BackupStore, isRefusal, StoreError } from "../store/backup-store.ts";
 import { PacedStore } from "../store/paced-store.ts";
@@ -33,6 +35,7 @@ import type {
   BackupRunDone,
   BackupWorker,
   KeptBackups,
+  MadeBackup,
   VerifiedBackups,
   VolumeToBackUp,
 } from "./backup-worker.ts";
@@ -179,9 +182,9 @@ export class LocalWorker implements BackupWorker {
     return this.#with(access, (repository) => prune({ repository, random }));
   }
 
-  async verify(access: RepositoryAccess, share: number): Promise<VerifiedBackups> {
+  async verify(access: RepositoryAccess, share: number, from = 0): Promise<VerifiedBackups> {
     const { random } = this.#deps;
-    const turn = random(4).readUInt32BE() / 2 ** 32;
+    const turn = 1 - from;
     const notedCount = this.#damageCounts.get(placeKey(access));
     const verified = await this.#with(access, async (repository) => {
       const { readBytes, ...found } = await verifyBackups(repository, share, turn, random);
@@ -198,7 +201,7 @@ export class LocalWorker implements BackupWorker {
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
     const backUp = async (repository: Repository) => {
       const known = await this.#openKnown(access);
-      const backups: { uuid: string; digest: string }[] = [];
+      const backups: MadeBackup[] = [];
       let sentBytes = 0;
       // Listed once, because a listing reads every record, and a run may have 64 volumes.
       const opened = { repository, known, listed: await listBackups(repository) };
@@ -208,7 +211,9 @@ export class LocalWorker implements BackupWorker {
           sentBytes = before + bytes;
           return sentBytes;
         });
-        backups.push({ uuid: volume.uuid, digest: backup.record.digest });
+        const [{ uuid, known: series }, { digest, sequence }] = [volume, backup.record];
+        const isFirst = series && isForked(backupsOf(opened.listed, run.clusterId, uuid), series);
+        backups.push({ uuid, digest, ...(isFirst && { firstSequence: sequence }) });
       }
       return { backups, sentBytes };
     };
@@ -242,10 +247,11 @@ export class LocalWorker implements BackupWorker {
     access: RepositoryAccess,
     { repository, known, listed }: RunRepository,
     run: BackupRun,
-    { uuid, name, project, labels, base, source, takenMs = run.snapshot.takenMs }: VolumeToBackUp,
+    wanted: VolumeToBackUp,
     sent: (bytes: number) => number,
   ): Promise<NamedBackup> {
     const { clock, random } = this.#deps;
+    const { uuid, name, project, labels, base, source, takenMs = run.snapshot.takenMs } = wanted;
     const { clusterId, isScheduled, schedule, signal } = run;
     const snapshot = { ...run.snapshot, takenMs };
     const earlier = listed.filter(({ record }) => record.volume.uuid === uuid);
@@ -255,7 +261,8 @@ export class LocalWorker implements BackupWorker {
     if (base !== "" && older === null) {
       this.#note(access, "damage", `the previous backup of ${name} is gone from ${access.address}`);
     }
-    const sequence = 1 + earlier.reduce((most, { record }) => Math.max(most, record.sequence), 0);
+    const last = earlier.reduce((most, { record }) => Math.max(most, record.sequence), 0);
+    const sequence = Math.max(last + 1, wanted.known?.firstSequence ?? 0);
     const speed = new Speed(clock);
     const deps = {
       repository,

@@ -1,9 +1,9 @@
 import type { BrickNumber } from "../../sizes.ts";
-import type { KeepRule } from "./keep-rule.ts";
+import type { KeepRule, WithGrace } from "./keep-rule.ts";
 
 /**
  * The cluster state's records of backups, which are snapshots stored outside the cluster. Ids have
- * 32 hex digits. Times are by the leader's wall clock, in ms since 1970.
+ * 32 hex digits. Times are by the cluster's date, in ms since 1970.
  */
 
 /** The name prefix that is reserved for the snapshots that backups take. */
@@ -32,9 +32,13 @@ export interface RepositoryRecord {
   readonly tendedMs: number;
   /** The number of damaged backups that the last check found. */
   readonly damagedCount: number;
+  /** Where the next check begins to read, as a share of the data from 0 to 1. */
+  readonly checkedTo?: number;
+  /** The snapshots of the last runs that were abandoned, and may have left backups. */
+  readonly abandoned?: readonly string[];
 }
 
-export interface BackupScheduleRecord {
+export interface BackupScheduleRecord extends WithGrace {
   /** The volumes that are backed up together, from one snapshot. May include deleted volumes. */
   readonly uuids: readonly string[];
   /** The repository's id. */
@@ -83,6 +87,8 @@ export interface BackedUpRecord {
   readonly takenMs: number;
   /** The snapshot may have reverted since it was read, so the next backup reads everything. */
   readonly isNoBase?: true;
+  /** The last time that history had forked, and the series begun then (brick/backup/series.ts). */
+  readonly fork?: { readonly foundMs: number; readonly firstSequence: number };
 }
 
 /** A volume whose last backup run to a repository failed. */
@@ -91,7 +97,7 @@ export interface GivenUpRecord {
   /** The repository's id. */
   readonly repository: string;
   readonly fault: string;
-  /** When the first of the consecutive failed runs was abandoned, by the leader's wall clock. */
+  /** When the first of the consecutive failed runs was abandoned, by the cluster's date. */
   readonly sinceMs: number;
 }
 
@@ -124,6 +130,14 @@ export function repositoryById(
   id: string,
 ): RepositoryRecord | undefined {
   return Object.values(repositories).find((repository) => repository.id === id);
+}
+
+export function newestBackup(
+  { backedUp }: { readonly backedUp: readonly BackedUpRecord[] },
+  uuid: string,
+  repository: string,
+): BackedUpRecord | undefined {
+  return backedUp.find((backup) => backup.uuid === uuid && backup.repository === repository);
 }
 
 /**

@@ -2,6 +2,13 @@
 
 const hour = 3_600_000;
 const day = 24 * hour;
+const periodMsMin = {
+  hourly: hour,
+  daily: day,
+  weekly: 7 * day,
+  monthly: 28 * day,
+  yearly: 365 * day,
+};
 
 /** A retention rule says how many hourly, daily, ... snapshots or backups to keep. */
 export const schedulePeriods = ["hourly", "daily", "weekly", "monthly", "yearly"] as const;
@@ -45,6 +52,49 @@ export function keptBy<Taken extends { readonly takenMs: number }>(
   });
 }
 
+/**
+ * The items that a schedule keeps at the cluster time `nowMs`. Dates choose them, but may have
+ * jumped. With a true date, the last of N periods is displaced after more than N - 1 periods. So
+ * the newest item of a period stays that long in any case, by the cluster's time.
+ */
+export function retainedBy<Item extends Aged>(
+  schedule: WithGrace & { readonly keep: KeepRule },
+  newestFirst: readonly Item[],
+  nowMs: number,
+): Set<Item> {
+  const { former = {}, unruledMs = 0 } = liveGrace(schedule, nowMs) ?? {};
+  const rule = longestRule([schedule.keep, former]);
+  const kept = new Set(keptBy(rule, newestFirst));
+  let ageMs = 0;
+  for (const [at, item] of newestFirst.entries()) {
+    const next = newestFirst[at - 1];
+    // Between items that have no cluster time, only their dates tell how much time has passed.
+    if (item.clusterMs !== undefined) ageMs = nowMs - item.clusterMs;
+    else if (next && next.clusterMs === undefined)
+      ageMs += Math.max(0, next.takenMs - item.takenMs);
+    const isYoung = (period: SchedulePeriod) =>
+      ageMs < ((rule[period] ?? 0) - 1) * periodMsMin[period] &&
+      (next === undefined || slotOf(period, next.takenMs) !== slotOf(period, item.takenMs));
+    if ((item.clusterMs ?? 0) < unruledMs || schedulePeriods.some(isYoung)) kept.add(item);
+  }
+  return kept;
+}
+
+export function liveGrace<Period extends { readonly untilMs: number }>(
+  record: { readonly grace?: Period } | undefined,
+  nowMs: number,
+): Period | undefined {
+  return record?.grace !== undefined && nowMs < record.grace.untilMs ? record.grace : undefined;
+}
+
+/** The rule that retains all that any of these does. */
+export function longestRule(rules: readonly KeepRule[]): KeepRule {
+  const counts = schedulePeriods.map(
+    (period) => [period, Math.max(0, ...rules.map((rule) => rule[period] ?? 0))] as const,
+  );
+  return Object.fromEntries(counts.filter(([, count]) => count > 0));
+}
+
 /** The most items that the rule retains. */
 export function keptCount(rule: KeepRule): number {
   return schedulePeriods.reduce((sum, period) => sum + (rule[period] ?? 0), 0);
@@ -52,7 +102,7 @@ export function keptCount(rule: KeepRule): number {
 
 /** How far back the rule reaches at most, if no period is skipped. */
 export function retentionMs(rule: KeepRule): number {
-  const ms = { hourly: hour, daily: day, weekly: 7 * day, monthly: 31 * day, yearly: 366 * day };
+  const ms = { ...periodMsMin, monthly: 31 * day, yearly: 366 * day };
   return Math.max(...schedulePeriods.map((period) => (rule[period] ?? 0) * ms[period]));
 }
 

@@ -1,5 +1,5 @@
 import { printable } from "../../printable.ts";
-import type { KeepRule } from "./keep-rule.ts";
+import type { KeepRule, WithGrace } from "./keep-rule.ts";
 import { hasLabel, type Labels } from "./labels.ts";
 import type { Owned } from "./projects.ts";
 
@@ -25,8 +25,8 @@ export interface VolumeSelector extends Owned {
   readonly exceptLabel?: string | undefined;
 }
 
-/** Times are by the leader's wall clock, in ms since 1970. */
-export interface SelectorSchedule {
+/** Times are by the cluster's date, in ms since 1970. */
+export interface SelectorSchedule extends WithGrace {
   /** A hash of project and label, so a schedule that is set again finds what it made before. */
   readonly id: string;
   readonly selector: VolumeSelector;

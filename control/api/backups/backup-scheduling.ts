@@ -4,7 +4,7 @@ import type { CommandOf } from "../../state/commands.ts";
 import { selectorSchedulesOf, selects } from "../../state/schedules/coverage.ts";
 import { selectorId } from "../../state/schedules/selector-commands.ts";
 import type { Admin } from "../admin/admin.ts";
-import { selectorIn } from "../snapshots/selectors.ts";
+import { graceField, selectorIn } from "../snapshots/selectors.ts";
 import { freshRepository } from "./repositories.ts";
 
 /** Which schedule is meant: that of these volumes or of this selector, to this repository. */
@@ -47,12 +47,13 @@ async function commandOf(admin: Admin, request: ScheduleRequest): Promise<Schedu
   const { id: repository } = await freshRepository(admin, request.repository);
   const uuids = volumes.map((volume) => admin.volume(volume).uuid);
   const everyMs = 1000 * request.everySeconds;
+  const grace = graceField(admin.state);
   return selector === null
-    ? { type: "setBackupSchedule", uuids, repository, rule: keep && { everyMs, keep } }
-    : { type: "setSelectorSchedule", selector, keep, backup: { repository, everyMs } };
+    ? { type: "setBackupSchedule", uuids, repository, rule: keep && { everyMs, keep }, ...grace }
+    : { type: "setSelectorSchedule", selector, keep, backup: { repository, everyMs }, ...grace };
 }
 
-/** The part of a removal that `next` does not set again. What stays keeps its place in its period. */
+/** The part of a removal that `next` does not set again. The rest keeps its period. */
 function leftOver(removal: ScheduleCommand, next: ScheduleCommand): ScheduleCommand[] {
   if (removal.type === "setSelectorSchedule") {
     const isSame =

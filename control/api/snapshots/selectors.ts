@@ -1,6 +1,9 @@
+import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import type { SelectorSchedule, VolumeSelector } from "../../../brick/cluster/records/selectors.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { selectedVolumes } from "../../state/schedules/coverage.ts";
+import { retentionGraceMs } from "../../state/schedules/grace.ts";
 import { volumeSelector } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
@@ -12,6 +15,16 @@ export const selectorField = about(
   volumeSelector.optional(),
   "in place of `volumes`: all that match, also later ones; {} matches all",
 );
+
+export const nowField = about(
+  z.boolean().default(false),
+  "delete at once what this does not keep; otherwise the former retention goes on for a day",
+);
+
+/** The field that delays what a command's retention deletes, unless the caller wants that `now`. */
+export function graceField(state: ClusterState, now = false): { graceMs?: number } {
+  return now || !hasFeature(state, "keptHistory") ? {} : { graceMs: retentionGraceMs };
+}
 
 /** The request's selector, or null if it names volumes. A project selects among its own. */
 export function selectorIn(

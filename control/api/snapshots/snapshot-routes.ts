@@ -30,7 +30,7 @@ import {
   uuidField,
 } from "../volumes/volume-routes.ts";
 import { cloneVolume, rollbackVolume } from "./point-in-time.ts";
-import { selectorField, selectorIn } from "./selectors.ts";
+import { graceField, nowField, selectorField, selectorIn } from "./selectors.ts";
 import {
   chosenSnapshot,
   digestsOf,
@@ -215,13 +215,17 @@ export const snapshotRoutes = {
       volumes: volumesField.optional(),
       selector: selectorField,
       keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
+      now: nowField,
     }),
+    needs: { now: "keep" },
     reply: listOf(schedule),
     act: async (admin, input) => {
       const { volumes = [], keep = null } = input;
       const selector = selectorIn(admin, input);
-      if (selector !== null) await admin.submit({ type: "setSelectorSchedule", selector, keep });
-      else await admin.submit({ type: "setSchedule", uuids: await uuidsOf(admin, volumes), keep });
+      const uuids = await uuidsOf(admin, volumes);
+      const rule = { keep, ...graceField(admin.state, input.now) };
+      if (selector !== null) await admin.submit({ type: "setSelectorSchedule", selector, ...rule });
+      else await admin.submit({ type: "setSchedule", uuids, ...rule });
       return { items: await scheduleViews(admin, volumes) };
     },
   }),
@@ -248,12 +252,14 @@ export const snapshotRoutes = {
         "the retention time; absent: turn the journal off",
       ),
       everySeconds: journalInput.everySeconds,
+      now: nowField,
     }),
     needs: { everySeconds: "windowSeconds" },
     reply: listOf(journal),
-    act: async (admin, { name, ...asked }) => {
+    act: async (admin, { name, now, ...asked }) => {
       const { uuid } = await admin.freshVolume(name);
-      await admin.submit({ type: "setJournal", uuid, journal: journalRule(asked) });
+      const grace = graceField(admin.state, now);
+      await admin.submit({ type: "setJournal", uuid, journal: journalRule(asked), ...grace });
       return { items: await journalViews(admin, [name]) };
     },
   }),
@@ -272,9 +278,10 @@ export const snapshotRoutes = {
       const shared = admin.state.schedules.find(({ uuids }) => uuids.includes(uuid))?.uuids;
       const uuids = (shared ?? [uuid]).filter((one) => volumeByUuid(admin.state, one));
       const steps: Step[] = [];
-      if (keep !== undefined) steps.push({ type: "setSchedule", uuids, keep });
+      const grace = graceField(admin.state);
+      if (keep !== undefined) steps.push({ type: "setSchedule", uuids, keep, ...grace });
       if (journal !== undefined)
-        steps.push({ type: "setJournal", uuid, journal: journalRule(journal) });
+        steps.push({ type: "setJournal", uuid, journal: journalRule(journal), ...grace });
       await admin.submitAll(steps);
       const schedules = await scheduleViews(admin, [name]);
       return { schedules, journal: (await journalViews(admin, [name]))[0] };

@@ -14,11 +14,13 @@ import {
   type BackupRunRecord,
   backupSnapshotIds,
   type GivenUpRecord,
+  newestBackup,
   type RepositoryRecord,
   repositoryById,
   workKeyOf,
 } from "../../../brick/cluster/records/backups.ts";
 import { selectorText } from "../../../brick/cluster/records/selectors.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 import { type Applied, type CommandFault, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, counter, keyDomain, plainCommand } from "../command-row.ts";
@@ -29,6 +31,7 @@ import {
   selectorSchedulesOf,
   withoutQueued,
 } from "../schedules/coverage.ts";
+import { graceAfter, graceMs } from "../schedules/grace.ts";
 import { withoutVolumes } from "../snapshots/schedule-commands.ts";
 import { keepRule, snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { clientId } from "../values.ts";
@@ -54,6 +57,8 @@ import { withoutIdleSnapshots } from "./backup-snapshots.ts";
 
 /** The length limit of a repository's encrypted credentials: a few KiB, in base64. */
 const sealedMax = 32_768;
+/** The most abandoned runs that a repository's record remembers. */
+const abandonedMax = 16;
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
 
 /** The settings for connecting to a repository. */
@@ -92,7 +97,11 @@ export const backupCommands = {
     found: z.object({ goneCount: counter, lockedCount: counter }).optional(),
   }),
   /** Records that the repository was maintained, and how many of its backups are damaged. */
-  noteRepository: plainCommand(noteRepository, { id: clientId, damagedCount: counter }),
+  noteRepository: plainCommand(noteRepository, {
+    id: clientId,
+    damagedCount: counter,
+    checkedTo: z.number().min(0).max(1).optional(),
+  }),
   /** Removes the repository and its runs from the state. Its contents are not touched. */
   forgetRepository: plainCommand(forgetRepository, { id: clientId }),
   /**
@@ -103,6 +112,7 @@ export const backupCommands = {
     uuids,
     repository: clientId,
     rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
+    graceMs,
   }),
   /** Starts a backup run. The leader then takes a snapshot with the id `snapshot`. */
   beginBackup: plainCommand(beginBackup, {
@@ -129,8 +139,9 @@ export const backupCommands = {
   /** Completes a run whose backups are durable. An empty `backups` means that it was abandoned. */
   endBackup: plainCommand(endBackup, {
     id: clientId,
+    /** A backup has `firstSequence` if it begins a new series. */
     backups: z
-      .array(z.object({ uuid: clientId, digest: backupDigest }))
+      .array(z.object({ uuid: clientId, digest: backupDigest, firstSequence: counter.optional() }))
       .max(snapshotVolumesMax)
       .readonly(),
     sentBytes: counter,
@@ -242,12 +253,13 @@ function changeRepository(
 
 function noteRepository(
   state: ClusterState,
-  { id, damagedCount }: CommandOf<"noteRepository">,
+  { id, damagedCount, checkedTo }: CommandOf<"noteRepository">,
 ): Applied {
   const repository = repositoryById(state, id);
   if (repository === undefined) return noRepository(state, id);
   const tendedMs = state.wallTimeMs;
-  return done(withRepository(state, { ...repository, tendedMs, damagedCount }));
+  const read = checkedTo !== undefined && { checkedTo };
+  return done(withRepository(state, { ...repository, tendedMs, damagedCount, ...read }));
 }
 
 function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetRepository">): Applied {
@@ -312,7 +324,9 @@ function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSch
   if (rule === null) return done({ ...state, backupSchedules: others });
   // A schedule for a new set of volumes has never run (0), so its first run is due at once.
   const begunMs = isSameVolumes ? known!.begunMs : 0;
-  const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs };
+  const replaced = uuids.map((uuid) => ours.find((schedule) => schedule.uuids.includes(uuid)));
+  const grace = graceAfter(replaced, state.clusterTimeMs, command.graceMs);
+  const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs, ...grace };
   return done({ ...state, backupSchedules: [...others, schedule] });
 }
 
@@ -419,16 +433,29 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
     (backup) => backup.repository !== repository || !isReplaced.has(backup.uuid),
   );
   const newest = [...new Map(backups.map((backup) => [backup.uuid, backup])).values()].map(
-    ({ uuid, digest }) => {
+    ({ uuid, digest, firstSequence }) => {
       const takenMs = taken!.volumes[uuid]?.takenMs ?? taken!.takenMs;
       const { isNoBase } = run;
-      return { uuid, repository, snapshot, digest, takenMs, ...(isNoBase && { isNoBase }) };
+      const fork = firstSequence
+        ? { foundMs: state.wallTimeMs, firstSequence }
+        : newestBackup(state, uuid, repository)?.fork;
+      const more = { ...(isNoBase && { isNoBase }), ...(fork && { fork }) };
+      return { uuid, repository, snapshot, digest, takenMs, ...more };
     },
   );
   const fault = command.isCancelled === true ? "" : run.fault;
   const backupsGivenUp = givenUpAfter(state, { ...run, fault }, backups.length > 0);
   const backedUp = [...others, ...newest];
-  return done(withoutIdleSnapshots(state, { ...state, backupRuns, backedUp, backupsGivenUp }));
+  const noted = taken && backups.length === 0 ? withAbandoned(state, run) : state;
+  return done(withoutIdleSnapshots(state, { ...noted, backupRuns, backedUp, backupsGivenUp }));
+}
+
+/** A later run must not take what this one has stored for the work of a copy of the cluster. */
+function withAbandoned(state: ClusterState, run: BackupRunRecord): ClusterState {
+  if (!hasFeature(state, "keptHistory")) return state;
+  const repository = repositoryById(state, run.repository)!;
+  const abandoned = [...(repository.abandoned ?? []), run.snapshot].slice(-abandonedMax);
+  return withRepository(state, { ...repository, abandoned });
 }
 
 function noteBackupGone(state: ClusterState, command: CommandOf<"noteBackupGone">): Applied {
@@ -440,7 +467,9 @@ function noteBackupGone(state: ClusterState, command: CommandOf<"noteBackupGone"
   if (others.length === state.backedUp.length) {
     return refuse(state, "no_change", `the backup of snapshot ${snapshot} is not the newest`);
   }
-  const backedUp = older === null ? others : [...others, { uuid, repository, ...older }];
+  const { fork } = newestBackup(state, uuid, repository)!;
+  const backedUp =
+    older === null ? others : [...others, { uuid, repository, ...older, ...(fork && { fork }) }];
   return done(withoutIdleSnapshots(state, { ...state, backedUp }));
 }
 

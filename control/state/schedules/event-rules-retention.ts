@@ -5,13 +5,13 @@ import {
   schedulePeriods,
 } from "../../../brick/cluster/records/keep-rule.ts";
 import { selectorText } from "../../../brick/cluster/records/selectors.ts";
-import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
+import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import type { Command } from "../commands.ts";
 import { counted } from "../counted-text.ts";
 import type { EventDraft } from "../events.ts";
 import { volumesText } from "../snapshots/event-rules-snapshots.ts";
 import { selectorScheduleById } from "./coverage.ts";
-import { snapshotsExpired } from "./expiry.ts";
+import { snapshotsExpired, snapshotsInGrace } from "./expiry.ts";
 import { selectorId } from "./selector-commands.ts";
 
 /** Warns if a new retention costs snapshots, backups or recovery points. The caller gets it too. */
@@ -20,27 +20,29 @@ export function retentionEvents(
   after: ClusterState,
   command: Command,
 ): EventDraft[] {
+  const graceMs = "graceMs" in command ? command.graceMs : undefined;
+  const when = graceMs === undefined ? "now" : `in ${durationText(graceMs)}`;
   switch (command.type) {
     case "setSchedule":
-      return onVolumes(after, command.uuids, snapshotLoss(before, after));
+      return onVolumes(after, command.uuids, snapshotLoss(before, after, when));
     case "setBackupSchedule": {
       const { uuids, repository, rule } = command;
       const replaced = before.backupSchedules.filter(
         (old) => old.repository === repository && old.uuids.some((uuid) => uuids.includes(uuid)),
       );
-      const [loss] = replaced.flatMap(({ keep }) => backupLoss(keep, rule?.keep) ?? []);
+      const [loss] = replaced.flatMap(({ keep }) => backupLoss(keep, rule?.keep, when) ?? []);
       return onVolumes(after, uuids, loss);
     }
     case "setSelectorSchedule": {
       const { selector, keep, backup } = command;
       const old = selectorScheduleById(before, selectorId(selector), backup?.repository);
-      const loss = backup ? backupLoss(old?.keep, keep) : snapshotLoss(before, after);
+      const loss = backup ? backupLoss(old?.keep, keep, when) : snapshotLoss(before, after, when);
       return warning(selectorText(selector), selector.project, loss);
     }
     case "setJournal": {
       const { uuid, journal } = command;
       if (journal === null || journal.windowMs >= (before.journals[uuid]?.windowMs ?? 0)) return [];
-      const loss = `recovery points older than ${exactDurationText(journal.windowMs)} expire now`;
+      const loss = `recovery points older than ${exactDurationText(journal.windowMs)} expire ${when}`;
       return onVolumes(after, [uuid], loss);
     }
     default:
@@ -48,18 +50,24 @@ export function retentionEvents(
   }
 }
 
-function snapshotLoss(before: ClusterState, after: ClusterState): string | undefined {
+function snapshotLoss(before: ClusterState, after: ClusterState, when: string) {
   const anyway = new Set(snapshotsExpired(before));
-  const count = snapshotsExpired(after).filter((id) => !anyway.has(id)).length;
-  return count === 0 ? undefined : `END deletes ${counted(count, "snapshot")} now`;
+  const expired = new Set(snapshotsExpired(after).filter((id) => !anyway.has(id)));
+  const waiting = new Set(snapshotsInGrace(before));
+  const lost = [
+    ...after.snapshots.filter(({ id }) => expired.has(id)),
+    ...snapshotsInGrace(after).filter((snapshot) => !waiting.has(snapshot)),
+  ];
+  if (lost.length === 0) return undefined;
+  return `END deletes ${counted(lost.length, "snapshot")} ${when}, back to ${lost[0]!.name}`;
 }
 
 /** Only the repository knows which backups there are, so this compares the rules. */
-function backupLoss(old?: KeepRule, next?: KeepRule | null): string | undefined {
+function backupLoss(old: KeepRule | undefined, next: KeepRule | null | undefined, when: string) {
   if (!old || !next) return undefined;
   if (schedulePeriods.every((period) => (next[period] ?? 0) >= (old[period] ?? 0)))
     return undefined;
-  return `the next backup expires those that only ${keepText(old)} keeps; to keep them, set that again at once`;
+  return `the backups that only ${keepText(old)} keeps may expire ${when}; to keep them, set that again`;
 }
 
 function onVolumes(state: ClusterState, uuids: readonly string[], loss?: string): EventDraft[] {

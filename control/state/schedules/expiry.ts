@@ -1,9 +1,10 @@
 import {
   type ClusterState,
   keptVolume,
+  type ScheduleRecord,
   type SnapshotRecord,
 } from "../../../brick/cluster/cluster-state.ts";
-import { type KeepRule, keptBy, retentionMs } from "../../../brick/cluster/records/keep-rule.ts";
+import { liveGrace, retainedBy, retentionMs } from "../../../brick/cluster/records/keep-rule.ts";
 import { lockText } from "../snapshots/snapshot-commands.ts";
 import { selectorSchedulesOf } from "./coverage.ts";
 
@@ -12,13 +13,23 @@ export function snapshotsExpired(state: ClusterState): string[] {
   return [...expiredByName(state), ...expiredBySelector(state)];
 }
 
+/** The snapshots that only grace periods keep, oldest first. */
+export function snapshotsInGrace(state: ClusterState): SnapshotRecord[] {
+  const schedules = state.schedules.map(({ grace: _grace, ...rest }) => rest);
+  const selectorSchedules = selectorSchedulesOf(state).map(({ grace: _grace, ...rest }) => rest);
+  const later = new Set(snapshotsExpired({ ...state, schedules, selectorSchedules }));
+  const now = new Set(snapshotsExpired(state));
+  return state.snapshots.filter(({ id }) => later.has(id) && !now.has(id));
+}
+
 /**
  * Scheduled snapshots that no volume's retention rule needs any more. A volume whose schedule was
  * removed keeps all its snapshots.
  */
 function expiredByName(state: ClusterState): string[] {
-  const rules = new Map<string, KeepRule>();
-  for (const { uuids, keep } of state.schedules) for (const uuid of uuids) rules.set(uuid, keep);
+  const rules = new Map<string, ScheduleRecord>();
+  for (const schedule of state.schedules)
+    for (const uuid of schedule.uuids) rules.set(uuid, schedule);
   const unselected = state.snapshots.filter(({ schedule }) => schedule === undefined);
   // Ordered by creation, not by timestamp, because the clock may have been ahead.
   const scheduled = unselected.filter((snapshot) => snapshot.scheduled).reverse();
@@ -33,7 +44,8 @@ function expiredByName(state: ClusterState): string[] {
   const kept = new Set<SnapshotRecord>();
   for (const [uuid, newestFirst] of byVolume) {
     const rule = rules.get(uuid);
-    const needed = rule === undefined ? newestFirst : keptBy(rule, newestFirst);
+    const needed =
+      rule === undefined ? newestFirst : retainedBy(rule, newestFirst, state.clusterTimeMs);
     for (const snapshot of needed) kept.add(snapshot);
   }
   return scheduled
@@ -55,15 +67,18 @@ function expiredBySelector(state: ClusterState): string[] {
   );
   return [...series.values()].flatMap((newestFirst) => {
     const { schedule, volumes } = newestFirst[0]!;
-    const { keep: rule, selector, isProjectOwned } = byId.get(schedule!.id)!;
+    const rule = byId.get(schedule!.id)!;
+    const { keep, selector, isProjectOwned } = rule;
     const uuid = Object.keys(volumes)[0]!;
     // A project must not delete the snapshots of a volume that it has lost, by keeping fewer.
     if (isProjectOwned && keptVolume(state, uuid)?.project !== selector.project) return [];
     const isDestroyed = state.destroyed?.[uuid] !== undefined;
-    const fromMs = isDestroyed ? state.clusterTimeMs - retentionMs(rule) : 0;
-    const kept = new Set(keptBy(rule, newestFirst).filter((it) => it.schedule!.atMs >= fromMs));
+    const fromMs = isDestroyed ? state.clusterTimeMs - retentionMs(keep) : 0;
+    const isInGrace = liveGrace(rule, state.clusterTimeMs) !== undefined;
+    const kept = retainedBy(rule, newestFirst, state.clusterTimeMs);
     return newestFirst
-      .filter((snapshot) => !kept.has(snapshot) && lockText(state, snapshot) === null)
+      .filter((snapshot) => !kept.has(snapshot) || (snapshot.schedule!.atMs < fromMs && !isInGrace))
+      .filter((snapshot) => lockText(state, snapshot) === null)
       .map(({ id }) => id);
   });
 }

@@ -33,6 +33,7 @@ import {
   selectorSchedulesOf,
   withoutQueued,
 } from "./coverage.ts";
+import { endsGrace, graceAfter, graceMs } from "./grace.ts";
 
 export const selectorCommands = {
   /**
@@ -45,6 +46,7 @@ export const selectorCommands = {
     backup: z.object({ repository: id128, everyMs: backupEveryMs }).optional(),
     /** The project whose user sets it. */
     project: projectName.optional(),
+    graceMs,
   }),
   /** Begins a schedule's period by queuing its volumes, if the last one began at `begunMs`. */
   queueVolumes: plainCommand(queueVolumes, {
@@ -63,7 +65,7 @@ export function selectorId({ project = "", label = "" }: VolumeSelector): string
 
 function setSelectorSchedule(
   state: ClusterState,
-  { selector, keep, backup, project }: CommandOf<"setSelectorSchedule">,
+  { selector, keep, backup, project, graceMs }: CommandOf<"setSelectorSchedule">,
 ): Applied {
   const refused = (code: CommandFault["code"], why: string) =>
     refuse(state, code, `cannot change the schedule of ${selectorText(selector)}: ${why}`);
@@ -88,10 +90,13 @@ function setSelectorSchedule(
     return done({ ...state, selectorSchedules: others });
   }
   const settings = { id, selector, keep, ...(backup && { backup }), isProjectOwned };
-  if (isDeepStrictEqual(known, { ...known, ...settings })) {
+  const nowMs = state.clusterTimeMs;
+  if (isDeepStrictEqual(known, { ...known, ...settings }) && !endsGrace(known, nowMs, graceMs)) {
     return refused("no_change", "it has these settings already");
   }
-  const schedule = { begunMs: 0, queue: {}, ...known, ...settings, setMs: state.wallTimeMs };
+  const { begunMs = 0, queue = {} } = known ?? {};
+  const grace = graceAfter([known], nowMs, graceMs);
+  const schedule = { begunMs, queue, ...settings, setMs: state.wallTimeMs, ...grace };
   const full = limitReached(state, others, schedule);
   if (full !== null) return refused("limit", full);
   return done({ ...state, selectorSchedules: [...others, schedule] });

@@ -89,9 +89,12 @@ function draftsOf(before: ClusterState, after: ClusterState, command: Command): 
     }
     case "setJournal": {
       const { name } = volumeByUuid(after, command.uuid)!;
+      const fate = after.journals[command.uuid]
+        ? `go in ${durationText(command.graceMs!)}`
+        : "are gone";
       const text =
         command.journal === null
-          ? `volume ${name} has no journal any more, and its recovery points are gone`
+          ? `volume ${name} has no journal any more, and its recovery points ${fate}`
           : `volume ${name} has a journal of ${exactDurationText(command.journal.windowMs)}`;
       return [event("journal_changed", `volume ${name}`, text)];
     }

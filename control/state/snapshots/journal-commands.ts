@@ -8,6 +8,7 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import { epochsToWait } from "../../../brick/cluster/epochs.ts";
+import { liveGrace } from "../../../brick/cluster/records/keep-rule.ts";
 import {
   decodeRecoveryPoints,
   encodeRecoveryPoints,
@@ -19,6 +20,7 @@ import { isSpaceComing } from "../../../brick/cluster/space-freed.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, counter, id128, leaderCommand } from "../command-row.ts";
 import { limits } from "../limits/limits.ts";
+import { endsGrace, graceMs } from "../schedules/grace.ts";
 import { journalRule } from "./snapshot-schema.ts";
 
 /**
@@ -37,8 +39,8 @@ const thinning = [
 ] as const;
 
 export const journalCommands = {
-  /** A null rule removes the volume's journal with all its recovery points. */
-  setJournal: addingCommand(setJournal, { uuid: id128, journal: journalRule.nullable() }),
+  /** A null rule turns the journal off. Its recovery points go when the grace period ends. */
+  setJournal: addingCommand(setJournal, { uuid: id128, journal: journalRule.nullable(), graceMs }),
   /**
    * Drops expired recovery points. Only 1.0.0-rc.1 gives a `beforeMs` (cluster time) other than 0,
    * which drops all older ones to free space or quota.
@@ -51,22 +53,39 @@ export const journalCommands = {
 };
 type CommandOf<Type> = CommandIn<typeof journalCommands, Type>;
 
-function setJournal(state: ClusterState, { uuid, journal }: CommandOf<"setJournal">): Applied {
+function setJournal(state: ClusterState, command: CommandOf<"setJournal">): Applied {
+  const { uuid, journal, graceMs } = command;
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
     return refuse(state, "unknown", `cannot set the journal of volume ${uuid}: there is none`);
   }
   const { [uuid]: known, ...others } = state.journals;
-  if (journal === null) {
-    if (known !== undefined) return done({ ...state, journals: others });
-    return refuse(state, "no_change", `volume ${volume.name} has no journal`);
+  const nowMs = state.clusterTimeMs;
+  const rule = journal ?? { windowMs: 0, everyMs: known?.everyMs ?? 0 };
+  const isSame = (known?.windowMs ?? 0) === rule.windowMs && (known?.everyMs ?? 0) === rule.everyMs;
+  if (isSame && !endsGrace(known, nowMs, graceMs)) {
+    const what = journal === null ? "no journal" : "this journal already";
+    return refuse(state, "no_change", `volume ${volume.name} has ${what}`);
   }
-  if (known?.windowMs === journal.windowMs && known.everyMs === journal.everyMs) {
-    return refuse(state, "no_change", `volume ${volume.name} has this journal already`);
-  }
-  const { clusterTimeMs } = state;
-  const changed = thinned({ lines: [], ...known, ...journal }, { nowMs: clusterTimeMs });
-  return done({ ...state, journals: { ...others, [uuid]: changed } });
+  const lines = known?.lines ?? [];
+  const former = lines.length === 0 ? 0 : windowInForce(known!, nowMs);
+  const isShorter = graceMs !== undefined && former > rule.windowMs;
+  const changed = {
+    lines,
+    ...rule,
+    ...(isShorter && { grace: { former, untilMs: nowMs + graceMs } }),
+  };
+  if (hasEnded(changed, nowMs)) return done({ ...state, journals: others });
+  return done({ ...state, journals: { ...others, [uuid]: thinned(changed, { nowMs }) } });
+}
+
+function windowInForce(journal: JournalRecord, nowMs: number): number {
+  return liveGrace(journal, nowMs)?.former ?? journal.windowMs;
+}
+
+/** Whether the journal is turned off, and its grace period is over. */
+export function hasEnded(journal: JournalRecord, nowMs: number): boolean {
+  return windowInForce(journal, nowMs) === 0;
 }
 
 function trimJournals(state: ClusterState, command: CommandOf<"trimJournals">): Applied {
@@ -75,12 +94,14 @@ function trimJournals(state: ClusterState, command: CommandOf<"trimJournals">): 
   const changed = uuids.flatMap((uuid) => {
     const journal = state.journals[uuid];
     const after = journal && thinned(journal, { nowMs, beforeMs });
-    return after === journal ? [] : [[uuid, after!] as const];
+    return after === journal && !(after && hasEnded(after, nowMs)) ? [] : [[uuid, after!] as const];
   });
   if (changed.length === 0) {
     return refuse(state, "no_change", "the journals have no expired recovery points");
   }
-  const after = { ...state, journals: { ...state.journals, ...Object.fromEntries(changed) } };
+  const journals = { ...state.journals, ...Object.fromEntries(changed) };
+  for (const [uuid, journal] of changed) if (hasEnded(journal, nowMs)) delete journals[uuid];
+  const after = { ...state, journals };
   if (command.forQuota) return done(after);
   // If an earlier trim is still waiting for garbage collection, do not restart that wait.
   if (beforeMs === 0 || isSpaceComing(state.journalSpaceFreed, nowMs)) return done(after);
@@ -135,7 +156,7 @@ export function thinned(
   { nowMs, beforeMs = 0 }: { readonly nowMs: number; readonly beforeMs?: number },
 ): JournalRecord {
   const nowS = nowMs / 1000;
-  const horizonS = Math.max(nowMs - journal.windowMs, beforeMs) / 1000;
+  const horizonS = Math.max(nowMs - windowInForce(journal, nowMs), beforeMs) / 1000;
   const lines: JournalLine[] = [];
   let next: RecoveryPoint | null = null;
   for (const line of journal.lines.toReversed()) {

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, uuids } from "../command-row.ts";
+import { endsGrace, graceAfter, graceMs } from "../schedules/grace.ts";
 import { keepRule } from "./snapshot-schema.ts";
 
 export const scheduleCommands = {
@@ -9,7 +10,7 @@ export const scheduleCommands = {
    * Snapshots the volumes together on a schedule, which replaces their earlier schedules. A null
    * rule only removes those. Existing snapshots are kept.
    */
-  setSchedule: addingCommand(setSchedule, { uuids, keep: keepRule.nullable() }),
+  setSchedule: addingCommand(setSchedule, { uuids, keep: keepRule.nullable(), graceMs }),
 };
 type CommandOf<Type> = CommandIn<typeof scheduleCommands, Type>;
 
@@ -30,7 +31,8 @@ function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Ap
     keep === null
       ? known === undefined
       : isDeepStrictEqual(known?.uuids, uuids) && isDeepStrictEqual(known?.keep, keep);
-  if (isSame) {
+  const nowMs = state.clusterTimeMs;
+  if (isSame && !endsGrace(known, nowMs, command.graceMs)) {
     const what = keep === null ? "no schedule" : "this schedule already";
     return refuse(state, "no_change", `the volumes have ${what}`);
   }
@@ -38,7 +40,9 @@ function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Ap
   if (keep === null) return done({ ...state, schedules: others });
   // A schedule for a new set of volumes has never run (0), so its first snapshot is due at once.
   const takenMs = isDeepStrictEqual(known?.uuids, uuids) ? known!.takenMs : 0;
-  const schedule = { uuids, keep, setMs: state.wallTimeMs, takenMs };
+  const replaced = uuids.map((uuid) => old.find((schedule) => schedule.uuids.includes(uuid)));
+  const grace = graceAfter(replaced, nowMs, command.graceMs);
+  const schedule = { uuids, keep, setMs: state.wallTimeMs, takenMs, ...grace };
   return done({ ...state, schedules: [...others, schedule] });
 }
 

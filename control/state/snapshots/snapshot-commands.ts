@@ -97,7 +97,7 @@ export const snapshotCommands = {
     /** Why they are deleted: on request, by a schedule's retention rule, or to free space. */
     why: z.enum(["asked", "expired", "space"]),
   }),
-  /** Forbids deleting the snapshot before `untilMs` on the leader's wall clock (ms since 1970). */
+  /** Forbids deleting the snapshot before `untilMs` by the cluster's date (ms since 1970). */
   lockSnapshot: addingCommand(lockSnapshot, { id: id128, untilMs: counter }),
 };
 type CommandOf<Type> = CommandIn<typeof snapshotCommands, Type>;
@@ -195,7 +195,9 @@ function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Ap
   const { name, schedule } = cut;
   const { volumes, takenMs } = consistentParts(state, cut);
   const snapshot: SnapshotRecord = { id, name, scheduled, takenMs, lockedUntilMs: 0, volumes };
-  const more = { ...labelled(cut.labels), ...(schedule && { schedule }) };
+  const isAged = (scheduled || cut.kind === "backup") && hasFeature(state, "keptHistory");
+  const aged = isAged && { clusterMs: state.clusterTimeMs };
+  const more = { ...labelled(cut.labels), ...(schedule && { schedule }), ...aged };
   const snapshots = [...state.snapshots, { ...snapshot, ...more }];
   if (cut.kind === "mirror") {
     const mirror = mirrorOf(state, Object.keys(volumes)[0]!);

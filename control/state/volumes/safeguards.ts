@@ -36,7 +36,7 @@ export function safeguardsOf(state: ClusterState, volume: VolumeRecord): string[
     ...new Set(backups.map((one) => `scheduled backups ${place(one)}`)),
     ...backupsOf(state, uuid).map((one) => `a backup ${place(one)}`),
     snapshots.length > 0 && "scheduled snapshots",
-    state.journals[uuid] !== undefined && "a journal",
+    (state.journals[uuid]?.windowMs ?? 0) > 0 && "a journal",
     ...losses.map((bricks) => `redundancy for the loss of ${bricks}`),
     volume.pin !== undefined && "a pinned copy",
     volume.keyDomain !== undefined && "encryption",
@@ -113,7 +113,7 @@ function touchedVolumes(before: ClusterState, after: ClusterState): VolumeRecord
   const uuids = new Set([
     ...selectors.flatMap((selector) => selectedVolumes(before, selector)).map(({ uuid }) => uuid),
     ...volumes.filter((one) => volumeNamed(before, one.name) !== one).map(({ uuid }) => uuid),
-    ...journals.filter((uuid) => after.journals[uuid] === undefined),
+    ...journals.filter((uuid) => !after.journals[uuid]?.windowMs),
     ...changed((state) => state.mirrors).flatMap(uuidsOf),
     ...changed((state) => state.schedules).flatMap(({ uuids }) => uuids),
     ...changed((state) => state.backupSchedules).flatMap(({ uuids }) => uuids),

@@ -31,7 +31,7 @@ type CloneOptions = ProjectOptions &
   LimitOptions &
   LabelOptions & { size?: string; from?: string; at?: string; readOnly?: boolean };
 type RollbackOptions = AdminOptions & { to?: string; at?: string; force?: boolean };
-type JournalOptions = AdminOptions & { window?: string; every?: string; off?: boolean };
+type JournalOptions = AdminOptions & { window?: string; every?: string; off?: boolean; now?: true };
 
 const atHelp = 'the newest state from that time or before, as in "2026-12-23 21:17:05" or 15m';
 
@@ -74,14 +74,17 @@ export function addPointInTime(volume: Command): void {
         "--every <DURATION>",
         "least time between two recovery points, from 1s to 1h (default: 10s)",
       )
-      .option("--off", "keep none; snapshots stay"),
+      .option("--off", "make no more recovery points; snapshots stay")
+      .option(
+        "--now",
+        "delete the recovery points that this does not keep at once, and not after a day",
+      ),
   )
     .addHelpText(
       "after",
       `
 Recovery points thin out with age: one a minute after an hour, and one every ten minutes after a
-day. The retention shrinks automatically before bricks fill up. \`endisk volume clone\` and
-\`rollback\` go to a recovery point with --at.`,
+day. \`endisk volume clone\` and \`rollback\` go to a recovery point with --at.`,
     )
     .action(async (given: string, options: JournalOptions) => {
       const name = parseOption("NAME", given, volumeName);
@@ -92,6 +95,7 @@ day. The retention shrinks automatically before bricks fill up. \`endisk volume 
       const everyMs = parseOptional("--every", options.every, everySchema);
       const fields = {
         name,
+        now: options.now,
         ...(everyMs && { everySeconds: everyMs / 1000 }),
         ...(windowMs && { windowSeconds: windowMs / 1000 }),
       };
