@@ -33,6 +33,7 @@ const levelOf = {
   spareForWrites: 2,
   rebalancingForRepair: 2,
   extraUndoSnapshots: 2,
+  keysApart: 2,
   holders: 2,
   keptHistory: 2,
   batches: 2,
