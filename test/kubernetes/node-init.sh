@@ -12,7 +12,7 @@ if [ -x /usr/sbin/iscsid ]; then
   mount -t proc proc /proc
   mount -t sysfs sysfs /sys
   mountpoint -q /dev || mount -t devtmpfs devtmpfs /dev
-  modprobe -a virtio_net veth overlay loop iscsi_tcp sd_mod dm_multipath dm_service_time
+  modprobe -a virtio_net veth overlay loop iscsi_tcp sd_mod dm_multipath dm_round_robin
   echo "InitiatorName=iqn.2026-11.example:$NODE" >/etc/iscsi/initiatorname.iscsi
   mkdir -p /run/lock /dev/shm
   /usr/lib/systemd/systemd-udevd --daemon

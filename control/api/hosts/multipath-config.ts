@@ -4,13 +4,15 @@ export const multipathConfigPath = "/etc/multipath/conf.d/endisk.conf";
 
 /**
  * Prefers the path to the brick that serves the volume, and queues I/O while no path works. It has
- * no `defaults` section, which would change the disks of other vendors.
+ * no `defaults` section, which would change the disks of other vendors. Some kernels, such as
+ * that of Talos, lack the default selector.
  */
 export const multipathConfig = `devices {
   device {
     vendor "ENDISK"
     product ".*"
     path_grouping_policy group_by_prio
+    path_selector "round-robin 0"
     prio alua
     path_checker tur
     failback immediate

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { isIscsid } from "./node-host-io.ts";
+import { isDaemon } from "./node-host-io.ts";
 
 test("a pod's process does not pass for iscsid by its name", (t) => {
   const proc = mkdtempSync(join(tmpdir(), "endisk-proc-"));
@@ -23,7 +23,7 @@ test("a pod's process does not pass for iscsid by its name", (t) => {
     writeFileSync(`${folder}/comm`, comm);
     writeFileSync(`${folder}/status`, `CapEff:\t${capabilities}\n`);
     for (const [kind, id] of Object.entries(namespaces)) symlinkSync(id, `${folder}/ns/${kind}`);
-    return isIscsid(String(at + 1), proc);
+    return isDaemon("iscsid", String(at + 1), proc);
   });
   assert.deepEqual(verdicts, [false, true, false, false, false]);
 });

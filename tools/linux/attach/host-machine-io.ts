@@ -12,13 +12,20 @@ export interface HostMachine {
   readonly root: string;
   /** multipath's `config_dir`, if that is not the usual one. */
   readonly multipathFolder?: string;
-  /** The machine as iscsid sees it, which may run in a container. */
-  enterIscsid?(): HostMachine;
+  /** The machine as a daemon sees it, which may run in a container. */
+  enterDaemon?(daemon: Daemon): HostMachine;
 }
+
+export type Daemon = "iscsid" | "multipathd";
 
 /** Where iscsiadm and its records are. */
 export function iscsiHostOf(host: HostMachine): HostMachine {
-  return host.enterIscsid?.() ?? host;
+  return host.enterDaemon?.("iscsid") ?? host;
+}
+
+/** Where multipathd reads its settings and its `wwids` file. */
+export function multipathHostOf(host: HostMachine): HostMachine {
+  return host.enterDaemon?.("multipathd") ?? host;
 }
 
 /** The IP addresses of this process's network namespace. */

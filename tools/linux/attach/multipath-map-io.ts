@@ -10,7 +10,13 @@ import {
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { outputOf } from "../run-program-io.ts";
 import { blacklistFaults, faultText } from "./host-faults-io.ts";
-import { type HostMachine, namesAt, replaceFile, textAt } from "./host-machine-io.ts";
+import {
+  type HostMachine,
+  multipathHostOf,
+  namesAt,
+  replaceFile,
+  textAt,
+} from "./host-machine-io.ts";
 import { hasEndSettings } from "./multipath-settings.ts";
 
 /** The device that multipathd makes of a volume's paths. */
@@ -50,8 +56,9 @@ function mapName(host: HostMachine, blockDevice: string): string {
 
 /** Makes multipathd claim the disk from its first path on. */
 export async function registerWwn(host: HostMachine, wwn: string): Promise<void> {
-  await configureMultipath(host);
-  await outputOf(host.run, "multipath", ["-a", wwidOf(wwn)]).catch(async (error: unknown) => {
+  const daemon = multipathHostOf(host);
+  await configureMultipath(daemon, host.multipathFolder);
+  await outputOf(daemon.run, "multipath", ["-a", wwidOf(wwn)]).catch(async (error: unknown) => {
     // multipath refuses a blacklisted WWID without a word.
     const [fault] = await blacklistFaults(host);
     throw fault ? new CommandError(exitCode.conflict, faultText(fault)) : error;
@@ -59,8 +66,7 @@ export async function registerWwn(host: HostMachine, wwn: string): Promise<void>
 }
 
 /** Without END's settings, I/O would fail while no path works. An edited file stays. */
-async function configureMultipath(host: HostMachine): Promise<void> {
-  const folder = host.multipathFolder ?? dirname(multipathConfigPath);
+async function configureMultipath(host: HostMachine, folder = dirname(multipathConfigPath)) {
   const path = join(folder, basename(multipathConfigPath));
   let why = `it does not find them in ${path}`;
   try {
@@ -79,7 +85,7 @@ async function configureMultipath(host: HostMachine): Promise<void> {
 
 export async function unregisterWwn(host: HostMachine, wwn: string): Promise<void> {
   // It fails if the WWN is not registered.
-  await host.run("multipath", ["-w", wwidOf(wwn)]);
+  await multipathHostOf(host).run("multipath", ["-w", wwidOf(wwn)]);
 }
 
 /** Switching it off fails the I/O that waits for a path, so that it can never land later. */
