@@ -37,6 +37,7 @@ const levelOf = {
   holders: 2,
   keptHistory: 2,
   batches: 2,
+  boundTokens: 2,
 } as const;
 
 export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {
@@ -50,6 +51,7 @@ export const ownLevels: FeatureLevels = {
   messages: new Map(),
   commands: new Map([
     ["batch", levelOf.batches],
+    ["bindApiToken", levelOf.boundTokens],
     ["noteSessions", levelOf.holders],
     ["fenceHolders", levelOf.holders],
     ["forgetHost", levelOf.holders],

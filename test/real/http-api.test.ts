@@ -216,6 +216,7 @@ const calls: readonly (readonly [
   ["GET /v1/users", {}],
   ["POST /v1/api-tokens", { name: "nightly", role: "admin", days: 1 }],
   ["GET /v1/api-tokens", {}],
+  ["POST /v1/api-tokens/{name}/bind", { name: "nightly", client: "d".repeat(32) }],
   ["POST /v1/api-tokens/{name}/remove", { name: "nightly" }],
   ["GET /v1/credentials", {}],
   [

@@ -82,6 +82,8 @@ export interface ApiTokenRecord extends Made, Owned {
   readonly madeMs: number;
   /** When the token expires, or 0 if it never does. */
   readonly expiresMs: number;
+  /** The installation that has bound the token to itself, such as one cluster of Proxmox. */
+  readonly client?: string;
 }
 
 export interface LoginLinkRecord extends Made, Owned {

@@ -8,7 +8,7 @@ import {
   tokenNamed,
 } from "../../../brick/cluster/records/accounts.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
-import { apiTokenName, userName } from "../../state/accounts/account-schema.ts";
+import { apiTokenName, tokenClientId, userName } from "../../state/accounts/account-schema.ts";
 import type { Command } from "../../state/commands.ts";
 import { isLoopback } from "../../state/hosts/access.ts";
 import { projectName } from "../../state/values.ts";
@@ -265,6 +265,26 @@ const apiTokenRoutes = {
       ]);
       const times = { createdAt: timeOf(nowMs), validUntil: knownTime(made.expiresMs) };
       return { name, role, project, madeBy: makerText(made), ...times, token };
+    },
+  }),
+  "POST /v1/api-tokens/{name}/bind": route({
+    summary: "Bind a token to one installation of a program, so that a second one can stand back",
+    role: "operator",
+    forProjects: true,
+    input: z.object({
+      name: apiTokenName,
+      client: about(
+        tokenClientId,
+        "names the installation; this route refuses any other from now on",
+      ),
+    }),
+    reply: z.object({}),
+    act: (admin, { name, client }) => {
+      const { role, account } = admin.requester.caller!;
+      if (role !== "admin" && !(account?.kind === "token" && account.name === name)) {
+        throw new Refusal("forbidden", "only the token itself or an admin may bind it");
+      }
+      return admin.change({ type: "bindApiToken", name, client });
     },
   }),
   "POST /v1/api-tokens/{name}/remove": route({

@@ -67,6 +67,7 @@ const policy: readonly (readonly [RegExp, Role | null])[] = [
   ],
   [/^POST \/v1\/(?:backups|backup-schedules)\b/, "operator"],
   [/^POST \/v1\/repositories\/\{name\}\/(?:test|prune|verify)$/, "operator"],
+  [/^POST \/v1\/api-tokens\/\{name\}\/bind$/, "operator"],
   [/^POST /, "admin"],
 ];
 
@@ -93,6 +94,7 @@ test("every route admits exactly the roles that the policy names, and audits the
 
 /** The routes that are open to projects, stated apart from the table of routes. */
 const forProjects = [
+  /^POST \/v1\/api-tokens\/\{name\}\/bind$/,
   /^GET \/v1\/(?:overview|live|events|jobs|codes|projects|projects\/\{name\})$/,
   /^\w+ \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|journals|hosts|session)\b(?!.*\/(?:pin|move|digests|limits?)$)/,
 ];
@@ -109,6 +111,15 @@ test("a project's token is admitted to exactly the routes that the policy names"
     const { status } = await send("lab", method, `${path}?unknown=1`, "{}");
     assert.equal(status, forProjects.some((pattern) => pattern.test(name)) ? 400 : 403, name);
   }
+});
+
+test("an operator's token binds itself, and no other token", async (t) => {
+  const { as } = await serve(t);
+  const bind = (name: string) =>
+    as("operator")("POST /v1/api-tokens/{name}/bind", { name, client: "d".repeat(32) });
+  await must(bind("operator"));
+  const other = await bind("viewer");
+  assert.equal(other.ok || other.fault.code, "forbidden");
 });
 
 test("opening the dashboard before signing in is not audited", async (t) => {

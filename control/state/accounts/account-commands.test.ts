@@ -247,6 +247,20 @@ test("what a viewer can repeat makes no event", () => {
   }
 });
 
+test("an API token stays bound to its first client, until it is replaced", () => {
+  const people = new People();
+  const add = { type: "addApiToken", name: "pve", role: "viewer", expiresMs: 0, nowMs } as const;
+  const bind = (digit: string) =>
+    ({ type: "bindApiToken", name: "pve", client: digit.repeat(32) }) as const;
+  assert.equal(people.refused(bind("1")), "unknown");
+  people.ok({ ...add, hash: hashOf("a") });
+  people.ok(bind("1"));
+  assert.deepEqual([people.refused(bind("1")), people.refused(bind("2"))], ["no_change", "taken"]);
+  people.ok({ type: "removeApiToken", name: "pve" });
+  people.ok({ ...add, hash: hashOf("b") });
+  people.ok(bind("2"));
+});
+
 test("API token names are unique, and a token can be removed once", () => {
   const people = new People();
   const token = { type: "addApiToken", role: "viewer", expiresMs: 0, nowMs } as const;

@@ -22,6 +22,7 @@ import {
   certificateCharactersMax,
   maker,
   sealedKey,
+  tokenClientId,
   userName,
 } from "./account-schema.ts";
 
@@ -88,6 +89,8 @@ export const accountCommands = {
     nowMs: counter,
   }),
   removeApiToken: plainCommand(removeApiToken, { name: apiTokenName }),
+  /** The first client keeps the token. Another one needs a new token, which revokes this one. */
+  bindApiToken: plainCommand(bindApiToken, { name: apiTokenName, client: tokenClientId }),
   /** Sets the TLS certificate that every brick presents to browsers. */
   setCertificate: plainCommand(setCertificate, {
     chain: z.string().max(certificateCharactersMax),
@@ -256,6 +259,18 @@ function removeApiToken(state: ClusterState, { name }: CommandOf<"removeApiToken
   }
   const after = withAccounts(state, { tokens: Object.fromEntries(others) });
   return done(withoutOrphanedCredentials(after));
+}
+
+function bindApiToken(state: ClusterState, { name, client }: CommandOf<"bindApiToken">): Applied {
+  const { tokens } = state.accounts;
+  const [hash, token] = Object.entries(tokens).find(([, one]) => one.name === name) ?? [];
+  if (token === undefined) return refuse(state, "unknown", `there is no API token ${name}`);
+  if (token.client === undefined) {
+    return done(withAccounts(state, { tokens: { ...tokens, [hash!]: { ...token, client } } }));
+  }
+  return token.client === client
+    ? refuse(state, "no_change", `API token ${name} is bound to this client already`)
+    : refuse(state, "taken", `API token ${name} is bound to another client; make a new token`);
 }
 
 function setCertificate(

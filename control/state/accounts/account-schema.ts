@@ -29,6 +29,8 @@ export const apiTokenName = z
     "is not a name for a token: 1 to 63 letters, digits, '.', '_' and '-', beginning and ending with a letter or digit",
   );
 
+export const tokenClientId = z.string().regex(/^[0-9a-f]{32}$/, "is not an id of 32 hex digits");
+
 /** The account that asks for a token or a link. It is absent for a holder of the cluster secret. */
 export const maker = z.object({ kind: z.enum(["user", "token"]), name: apiTokenName }).optional();
 

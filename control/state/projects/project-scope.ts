@@ -98,6 +98,7 @@ const scopedCommands: ReadonlySet<string> = new Set([
   ...["setInitiator", "removeInitiator", "allowVolume", "denyVolume", "openVolume"],
   ...["fenceHolders", "forgetHost"],
   ...["addAttachToken", "useAttachToken", "setPassword", "endSession", "setSelectorSchedule"],
+  "bindApiToken",
 ]);
 
 /** The fields of commands on which a project's rights depend. */

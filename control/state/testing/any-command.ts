@@ -466,6 +466,7 @@ const examples: Examples = {
     },
   ],
   revokeCredential: [{ type: "revokeCredential", id: "b".repeat(16) }],
+  bindApiToken: [{ type: "bindApiToken", name: "backup", client: "d".repeat(32) }],
   removeApiToken: [{ type: "removeApiToken", name: "backup" }],
   setCertificate: [{ type: "setCertificate", chain: "PEM", sealedKey: "ab" }],
   removeUser: [{ type: "removeUser", user: "ada" }],

@@ -241,6 +241,10 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/login-links": none,
   "GET /v1/api-tokens": none,
   "POST /v1/api-tokens": async (has) => ({ name: has.name() }),
+  "POST /v1/api-tokens/{name}/bind": async (has) => ({
+    name: await has.apiToken(),
+    client: "d".repeat(32),
+  }),
   "POST /v1/api-tokens/{name}/remove": async (has) => ({ name: await has.apiToken() }),
   "GET /v1/credentials": none,
   "POST /v1/credentials/{id}/revoke": async (has) => ({ id: await has.credential() }),
