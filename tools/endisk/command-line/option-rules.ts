@@ -32,7 +32,7 @@ export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
   rescue: [
     "--portal exclude --to --json",
     "--format --overwrite need --to",
-    "--snapshot --at --master-key-file need --to --portal",
+    "--snapshot --at --master-key-file --recovery-key-file need --to --portal",
   ],
   "snapshot list": ["--schedules exclude --journals", "--label exclude --schedules --journals"],
   status: ["--check exclude --watch"],
