@@ -12,14 +12,14 @@ import { hostViews } from "../admin/views.ts";
 import { type Host, host } from "../resources/cluster-resources.ts";
 import { about, listOf } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
-import { removeHostWithGrants } from "../volumes/volume-access.ts";
 import {
   chapField as chap,
   hostAddition,
   madeSecret,
   hostName as name,
   sealedCredentials,
-} from "./chap-fields.ts";
+} from "../volumes/chap-fields.ts";
+import { removeHostWithGrants } from "../volumes/volume-access.ts";
 
 export const hostRoutes = {
   "GET /v1/hosts": route({

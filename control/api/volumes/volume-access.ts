@@ -12,9 +12,9 @@ import type { Admin } from "../admin/admin.ts";
 import type { Step } from "../admin/one-change.ts";
 import { Refusal } from "../admin/refusal.ts";
 import type { AttachGrant } from "../attach-protocol.ts";
-import { type GivenChap, hostAddition } from "../hosts/chap-fields.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
 import { grantOwner, sealIvBytes, sealSecret } from "../secret-seal.ts";
+import { type GivenChap, hostAddition } from "./chap-fields.ts";
 import { checkUse } from "./volume-use.ts";
 
 /**

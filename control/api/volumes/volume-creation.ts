@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { KeepRule } from "../../../brick/cluster/records/keep-rule.ts";
 import type { Admin } from "../admin/admin.ts";
 import type { Step } from "../admin/one-change.ts";
-import { type GivenChap, hostAddition } from "../hosts/chap-fields.ts";
+import { type GivenChap, hostAddition } from "./chap-fields.ts";
 import { createVolume, type NewVolume, uuidTaken } from "./volume-changes.ts";
 
 /** What a new volume gets in the same change that creates it. */

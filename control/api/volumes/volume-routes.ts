@@ -24,11 +24,11 @@ import { route } from "../admin/route.ts";
 import { deletedVolumeViews, volumeViews } from "../admin/views.ts";
 import { attachGrant, attachTokenText } from "../attach-protocol.ts";
 import { chapSecret } from "../chap-secret.ts";
-import { chapField, hostName, madeSecret } from "../hosts/chap-fields.ts";
 import { deletedVolume, history, protection, volume } from "../resources/cluster-resources.ts";
 import { about, brickNumber, count, listOf, tokenMinutes } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
 import { changeIfItFits } from "../space/fit.ts";
+import { chapField, hostName, madeSecret } from "./chap-fields.ts";
 import { labelFilter, labelsField } from "./label-fields.ts";
 import { protections } from "./protections.ts";
 import { allowVolume, attachGrantOf, denyVolume } from "./volume-access.ts";
@@ -62,7 +62,7 @@ export const loopbackField = about(
 );
 
 export const limitsField = about(ioLimits.optional(), "its limits on IOPS and bandwidth");
-const volumeWithSecret = volume.and(z.object({ secret: madeSecret }));
+const volumeWithSecret = volume.extend({ secret: madeSecret }).meta({ id: "VolumeWithSecret" });
 const limitInput = {
   iops: about(iopsLimit.optional(), "commands a second, at least 100; 0: no limit; absent: as is"),
   bytesPerSecond: about(bandwidthLimit.optional(), "at least 8 MiB; 0: no limit; absent: as is"),

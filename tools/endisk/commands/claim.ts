@@ -169,14 +169,10 @@ async function undelete(request: Request): Promise<Volume[]> {
   const volumes: Volume[] = [];
   for (const chosen of choose(request, [...deleted, ...returned], "deleted volume")) {
     const earlier = returned.find(({ uuid }) => uuid === chosen.uuid);
-    if (!earlier)
-      await ask(options, "POST /v1/deleted-volumes/{volume}/restore", {
-        volume: chosen.uuid,
-        as: freeName(chosen),
-      });
-    const set = { [labelKeys.undeleted]: new Date().toISOString() };
+    const labels = { [labelKeys.undeleted]: new Date().toISOString() };
+    const fields = { volume: chosen.uuid, as: freeName(chosen), labels };
     volumes.push(
-      earlier ?? (await ask(options, "POST /v1/volumes/{name}/label", { name: chosen.uuid, set })),
+      earlier ?? (await ask(options, "POST /v1/deleted-volumes/{volume}/restore", fields)),
     );
     sayNote(`claim ${claimOf(chosen)} ${earlier ? "was undeleted earlier" : "is undeleted"}`);
   }

@@ -65,7 +65,7 @@ async function mend(
   const isValid = own(state.accounts.tokens, secretHash(token)) !== undefined;
   await replaceData(credentials, {
     "ca.crt": await certificate(api, state),
-    token: isValid ? token : await newToken(api, state),
+    token: isValid ? token : await newToken(api),
     api: data.api,
   });
 }
@@ -80,12 +80,9 @@ async function certificate(api: Api, state: ClusterState): Promise<string> {
 }
 
 /** A token is shown only once. So one that did not reach the Secret is revoked, and made anew. */
-async function newToken(api: Api, state: ClusterState): Promise<string> {
+async function newToken(api: Api): Promise<string> {
   const created = await api("POST /v1/projects", { name: project, copiesMax });
   if (!created.ok && created.fault.code !== "exists") valueOrThrow(created);
-  if (Object.values(state.accounts.tokens).some(({ name }) => name === tokenName)) {
-    valueOrThrow(await api("POST /v1/api-tokens/{name}/remove", { name: tokenName }));
-  }
-  const token = { name: tokenName, role: "operator", project } as const;
+  const token = { name: tokenName, role: "operator", project, replace: true } as const;
   return valueOrThrow(await api("POST /v1/api-tokens", token)).token;
 }

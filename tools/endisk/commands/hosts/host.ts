@@ -48,17 +48,18 @@ export function addHost(endisk: Command): void {
 
   addMove(host, "host", initiatorNameSchema);
 
-  withClusterOptions(
-    host.command("remove <NAME>").description("Remove a host that has access to no volume"),
-  ).action(async (given: string, options: AdminOptions) => {
-    const name = parseOption("NAME", given, initiatorNameSchema);
-    await askAndPrint(
-      options,
-      "POST /v1/hosts/{name}/remove",
-      { name },
-      () => `host ${name} is removed`,
-    );
-  });
+  withClusterOptions(host.command("remove <NAME>").description("Remove a host"))
+    .option("--deny", "also revoke its access to all volumes")
+    .option("--force", "with --deny: even while the host is logged in")
+    .action(async (given: string, options: AdminOptions & { deny?: true; force?: true }) => {
+      const name = parseOption("NAME", given, initiatorNameSchema);
+      await askAndPrint(
+        options,
+        "POST /v1/hosts/{name}/remove",
+        { name, deny: options.deny, force: options.force },
+        () => `host ${name} is removed`,
+      );
+    });
 
   withClusterOptions(host.command("list").description("List the hosts")).action(
     (options: AdminOptions) =>

@@ -19,6 +19,7 @@ import {
 } from "../../command-line/options.ts";
 import { sayNote } from "../../command-line/output-io.ts";
 import { table } from "../../command-line/table.ts";
+import { keepSchema } from "../../command-line/time-options.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
 import { ownedTable } from "../backups/backup-text.ts";
 import { addAttachToken } from "../hosts/attach.ts";
@@ -43,6 +44,8 @@ import { addVolumeLimit, limitText } from "./volume-limit.ts";
 import { addVolumePin, pinText } from "./volume-pin.ts";
 import { addVolumeTransfer } from "./volume-transfer.ts";
 
+type CreateOptions = NewVolumeOptions & { keep?: string; allow?: string[] };
+
 type ResizeOptions = AdminOptions & {
   size?: string;
   shrink?: boolean;
@@ -58,11 +61,15 @@ export function addVolume(endisk: Command): void {
   const create = withClusterOptions(
     volume.command("create <NAME>").description("Create a thin volume"),
   ).option("--size <SIZE>", "size that hosts see", "1TiB");
-  withNewVolumeOptions(create);
-  create.action(async (given: string, options: NewVolumeOptions) => {
+  withNewVolumeOptions(create)
+    .option("--keep <RULE>", "take snapshots on a schedule, as in hourly=48,daily=14")
+    .option("--allow <HOST...>", "known hosts that may use it");
+  create.action(async (given: string, options: CreateOptions) => {
     const fields = {
       ...newVolumeFields(given, options),
       sizeBytes: volumeSizeOption("--size", options.size, sayNote),
+      keep: parseOptional("--keep", options.keep, keepSchema) ?? undefined,
+      hosts: options.allow?.map((host) => parseOption("--allow", host, initiatorNameSchema)),
     };
     await askAndPrint(options, "POST /v1/volumes", fields, protectionText);
   });
