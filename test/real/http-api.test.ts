@@ -131,6 +131,7 @@ const calls: readonly (readonly [
   ["GET /v1/snapshots/{name}/changes", { name: "before" }],
   ["GET /v1/snapshots/{name}/changes", { name: "before", since: "never" }, 404],
   ["POST /v1/volumes/{name}/journal", { name: "a", windowSeconds: 7200 }],
+  ["POST /v1/volumes/{name}/retention", { name: "a", journal: { windowSeconds: 7200 } }],
   ["GET /v1/journals", {}],
   ["POST /v1/schedules", { volumes: ["a"], keep: { daily: 3 } }],
   ["GET /v1/schedules", {}],
