@@ -4,6 +4,7 @@ import type { AbsenceTiming } from "../membership/absence.ts";
 import type { BrickStats } from "../node/brick-stats.ts";
 import type { EventKind } from "../state/event-kinds.ts";
 import type { EventLog } from "../state/events.ts";
+import type { Concerns } from "./concerns.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 
 /** The cluster's condition as one brick gathered it. Problems and jobs are derived from this. */
@@ -21,6 +22,7 @@ export interface HealthInput extends AbsenceTiming {
 /** A problem before it is merged with others that have the same cause. */
 export interface Finding extends Omit<Problem, "code" | "severity" | "since" | "effects"> {
   readonly code: ProblemCode;
+  readonly concerns: Concerns;
   /** The wall-clock time at which the problem began; 0 if unknown. */
   readonly sinceMs: number;
   /** Labels, such as "brick 3", by which other findings name this one as their cause. */

@@ -1,5 +1,7 @@
+import { type ClusterState, volumeNamed } from "../../brick/cluster/cluster-state.ts";
 import { type Limit, limits, limitsOfEach } from "../state/limits/limits.ts";
 import { fillsOf, fillTexts } from "../state/limits/shares.ts";
+import type { Concerns } from "./concerns.ts";
 import type { Finding, HealthInput } from "./health-input.ts";
 
 const isNear = (used: number, allowed: number) => used > 0 && 100 * used >= 80 * allowed;
@@ -31,10 +33,20 @@ export function limitProblems({ state, stats }: HealthInput): Finding[] {
   const bySubject = Map.groupBy([...ofCluster, ...ofEach, ...ofPortals], ({ subject }) => subject);
   return [...bySubject].map(([subject, all]) => ({
     code: "limit_near",
+    concerns: holderOf(state, subject),
     subject,
     what: all.map(({ bound, figures }) => `${bound} is near or reached: ${figures}`).join("; "),
     sinceMs: 0,
     doing: "what would exceed a limit is refused, also the work of schedules and journals",
     advice: all.map(({ advice }) => advice).join("; "),
   }));
+}
+
+/** Usage is counted by subject, such as "volume db". */
+function holderOf(state: ClusterState, subject: string): Concerns {
+  const [kind, name = ""] = subject.split(" ");
+  if (kind === "volume") return { volumes: [volumeNamed(state, name)?.uuid ?? ""] };
+  if (kind === "brick") return { bricks: [Number(name)] };
+  if (kind === "project") return { projects: [name] };
+  return kind === "site" ? { sites: [name] } : {};
 }

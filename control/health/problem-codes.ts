@@ -105,7 +105,7 @@ export const problemTable = {
   data_incomplete: ["critical", "A volume is a copy that its mirror has never completed."],
   mirror_first_copy: ["info", "The secondary does not have all volumes of a mirror yet."],
   mirror_buffer_small: ["warning", "The kernel grants mirrors a UDP buffer of less than 4 MiB."],
-  receiver_failing: ["warning", "Three notifications in a row did not reach a receiver."],
+  receiver_failing: ["warning", "A test, or three notifications in a row, did not arrive."],
   certificate_names: ["info", "Your own self-signed certificate lacks the address of a brick."],
   certificate_ends: [
     "warning",
@@ -114,6 +114,11 @@ export const problemTable = {
 } as const satisfies Record<string, readonly [Severity, string]>;
 
 export type ProblemCode = keyof typeof problemTable;
+
+/** What a problem means, in words that name nothing. */
+export function meaningOf(code: string): string {
+  return problemTable[code as ProblemCode][1].slice(0, -1);
+}
 
 export const problemSeverity = Object.fromEntries(
   Object.entries(problemTable).map(([code, [severity]]) => [code, severity]),

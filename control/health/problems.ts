@@ -38,8 +38,17 @@ const quotingCodes: ReadonlySet<string> = new Set(["clone_refused", "split_brain
  * same cause into one problem, and sorts the worst first. Severity `info` needs no action.
  */
 export function problemsOf(facts: HealthInput): Problem[] {
+  return problemsIn(findingsOf(facts));
+}
+
+export function problemsIn(groups: readonly Finding[][]): Problem[] {
+  return groups.map(problemOf).sort((a, b) => rankOf(b) - rankOf(a));
+}
+
+/** The findings, in one group for each cause. A group begins with its cause. */
+export function findingsOf(facts: HealthInput): Finding[][] {
   // The order matters: a cause must come before its effects.
-  const problems = joinedByCause([
+  const findings = [
     ...lossProblems(facts),
     ...starvationProblems(facts),
     ...linkProblems(facts),
@@ -67,37 +76,38 @@ export function problemsOf(facts: HealthInput): Problem[] {
     ...certificateProblems(facts),
     ...receiverProblems(facts),
     ...skippedProblems(facts),
-  ]);
+  ];
   const named = (text: string) => withMachineNames(facts.state, text);
-  return problems
-    .map((problem) => ({
-      ...problem,
-      what: quotingCodes.has(problem.code) ? problem.what : named(problem.what),
-      advice: named(problem.advice),
-      effects: problem.effects.map((effect) => ({ ...effect, what: named(effect.what) })),
-    }))
-    .sort((a, b) => rankOf(b) - rankOf(a));
+  return groupedByCause(
+    findings.map((finding) => ({
+      ...finding,
+      what: quotingCodes.has(finding.code) ? finding.what : named(finding.what),
+      advice: named(finding.advice),
+    })),
+  );
 }
 
-function joinedByCause(findings: readonly Finding[]): Problem[] {
-  const causes = new Map<string, Problem>();
-  const problems: Problem[] = [];
-  for (const { isCause = [], because = [], sinceMs, ...finding } of findings) {
-    const { code, what } = finding;
-    const severity = problemSeverity[code];
+function groupedByCause(findings: readonly Finding[]): Finding[][] {
+  const causes = new Map<string, Finding[]>();
+  const groups: Finding[][] = [];
+  for (const finding of findings) {
+    const { isCause = [], because = [] } = finding;
     const cause = because.find((name) => causes.has(name));
-    const problem =
-      cause === undefined
-        ? { ...finding, severity, since: knownTime(sinceMs), effects: [] }
-        : causes.get(cause)!;
-    if (cause === undefined) problems.push(problem);
-    else {
-      problem.effects.push({ code, what });
-      if (rankOf({ severity }) > rankOf(problem)) problem.severity = severity;
-    }
-    for (const name of isCause) if (!causes.has(name)) causes.set(name, problem);
+    const group = cause === undefined ? [] : causes.get(cause)!;
+    if (cause === undefined) groups.push(group);
+    group.push(finding);
+    for (const name of isCause) if (!causes.has(name)) causes.set(name, group);
   }
-  return problems;
+  return groups;
+}
+
+function problemOf(group: readonly Finding[]): Problem {
+  const { code, subject, what, doing, advice, sinceMs } = group[0]!;
+  const severity = severities.findLast((it) =>
+    group.some(({ code }) => problemSeverity[code] === it),
+  )!;
+  const effects = group.slice(1).map(({ code, what }) => ({ code, what }));
+  return { code, subject, what, doing, advice, severity, since: knownTime(sinceMs), effects };
 }
 
 function rankOf({ severity }: Pick<Problem, "severity">): number {

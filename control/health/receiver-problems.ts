@@ -7,6 +7,7 @@ export function receiverProblems({ state }: HealthInput): Finding[] {
     return [
       {
         code: "receiver_failing",
+        concerns: { receivers: [name] },
         subject: `receiver ${name}`,
         what: `notifications to ${name} fail: ${failure.why}`,
         sinceMs: failure.sinceMs,

@@ -22,6 +22,7 @@ import type { BrickStats } from "../node/brick-stats.ts";
 import { isRebuilt } from "../state/bricks/brick-commands.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
 import { isDamaged, liveMembers } from "../state/shards/shard-commands.ts";
+import { ofAllVolumes, ofVolumes } from "./concerns.ts";
 import { causesOf, type Finding, type HealthInput } from "./health-input.ts";
 import type { ProblemCode } from "./problem-codes.ts";
 import { codingOf } from "./volumes/coding.ts";
@@ -94,11 +95,13 @@ export function unreachableProblems(facts: HealthInput): Finding[] {
   const older = Object.values(state.bricks)
     .filter((brick) => isReachable(brick) && isRefilling(brick))
     .map(({ number }) => number);
-  const isPossible = volumesNeeding(facts, [...away, ...older]).some(({ copies }) => copies > 1);
+  const needing = volumesNeeding(facts, [...away, ...older]);
+  const isPossible = needing.some(({ copies }) => copies > 1);
   if (!isKnown && !isPossible) return [];
   return [
     {
       code: "data_unreachable",
+      concerns: lacksCopiesOutside(facts, away) ? ofAllVolumes(state) : ofVolumes(needing),
       subject: "cluster",
       what: `some data ${isKnown ? "has" : "may have"} no copy on a running brick, so reads of it wait`,
       sinceMs: 0,

@@ -1,6 +1,7 @@
 import { isReachable, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { stalledAfterMs } from "../../brick/volume/stats.ts";
 import { bricksText, isAre, listText } from "../state/counted-text.ts";
+import { ofVolumes } from "./concerns.ts";
 import {
   causesOf,
   type Finding,
@@ -33,6 +34,7 @@ function unleased({ state, stats }: HealthInput): Finding[] {
   return [
     {
       code: "brick_behind",
+      concerns: { bricks },
       subject: bricksText(bricks),
       what: `${bricksText(bricks)} ${isAre(bricks.length)} up, but behind the cluster state and without a lease`,
       sinceMs: 0,
@@ -46,18 +48,18 @@ function unleased({ state, stats }: HealthInput): Finding[] {
 
 function stalled({ state, stats }: HealthInput): Finding[] {
   const uuids = new Set([...stats.values()].flatMap(({ stalledVolumes }) => stalledVolumes));
-  const names = [...uuids]
+  const waiting = [...uuids]
     .flatMap((uuid) => volumeByUuid(state, uuid) ?? [])
     // The problem of a stuck or damaged restore says itself that hosts wait.
-    .filter(({ restore }) => !restore?.fault && (!restore?.damage || restore.isLossAccepted))
-    .map(({ name }) => name)
-    .sort();
+    .filter(({ restore }) => !restore?.fault && (!restore?.damage || restore.isLossAccepted));
+  const names = waiting.map(({ name }) => name).sort();
   if (names.length === 0) return [];
   const volumes = `volume${names.length === 1 ? "" : "s"} ${listText(names, volumesNamedMax)}`;
   const bricks = Object.values(state.bricks).map(({ number }) => number);
   return [
     {
       code: "commands_stalled",
+      concerns: ofVolumes(waiting),
       subject: "cluster",
       what: `commands to ${volumes} take more than ${stalledAfterMs / 1000} s`,
       sinceMs: 0,

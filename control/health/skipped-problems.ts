@@ -26,6 +26,12 @@ export function skippedProblems({ state, events }: HealthInput): Finding[] {
   return reportedEvents.flatMap((texts) => {
     const newest = events.records.findLast(({ kind }) => kind === texts.code);
     if (newest === undefined || newest.clusterMs <= sinceMs) return [];
-    return { ...texts, subject: "cluster", what: eventText(newest), sinceMs: newest.wallMs };
+    return {
+      ...texts,
+      concerns: {},
+      subject: "cluster",
+      what: eventText(newest),
+      sinceMs: newest.wallMs,
+    };
   });
 }

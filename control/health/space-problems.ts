@@ -19,6 +19,7 @@ import { spaceThresholds } from "../state/bricks/brick-commands.ts";
 import { usualCopies } from "../state/bricks/free-space.ts";
 import { bricksText, listText } from "../state/counted-text.ts";
 import { shortageAfterLoss } from "./bricks/loss-space.ts";
+import { ofVolumes } from "./concerns.ts";
 import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
@@ -86,6 +87,7 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
   return [
     {
       code: "space_exhausted",
+      concerns: ofVolumes(stopped),
       subject: "cluster",
       what:
         stopped.length === volumes.length
@@ -114,6 +116,7 @@ function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding
   return [
     {
       code: "space_low",
+      concerns: {},
       subject: "cluster",
       what: `the cluster is ${percent} % full: ${sizeText(free)} free`,
       sinceMs: 0,
@@ -131,6 +134,7 @@ function lowAfterLoss(facts: HealthInput, holders: SpaceHolders): Finding[] {
   return [
     {
       code: "space_low",
+      concerns: {},
       subject: "cluster",
       what: `the cluster is too full to lose ${name}: the other bricks would need ${sizeText(lackingBytes)} more`,
       sinceMs: 0,
@@ -149,6 +153,7 @@ function fullBrick(facts: HealthInput, brick: BrickRecord, holders: SpaceHolders
   if (!fileSystemFull && !full) return [];
   const common = {
     code: "brick_full",
+    concerns: { bricks: [number] },
     subject: `brick ${number}`,
     sinceMs: notedFull(facts, number),
     isCause: ["full brick"],
@@ -184,6 +189,7 @@ function reducedCapacities({ stats }: HealthInput): Finding[] {
     .filter(([, { lackingBytes, fileSystemFull }]) => lackingBytes > 0 && !fileSystemFull)
     .map(([number, { capacityBytes, lackingBytes }]) => ({
       code: "capacity_reduced",
+      concerns: { bricks: [number] },
       subject: `brick ${number}`,
       what: `brick ${number} was given a capacity of ${sizeText(capacityBytes + lackingBytes)}, but its file system leaves it ${sizeText(capacityBytes)}`,
       sinceMs: 0,
@@ -201,6 +207,7 @@ function throttledWrites({ state, stats }: HealthInput): Finding[] {
   return [
     {
       code: "writes_throttled",
+      concerns: { bricks: throttled },
       subject: "cluster",
       what: `writes are slowed on ${bricksText(throttled)}: they wait for garbage collection`,
       sinceMs: 0,
@@ -218,13 +225,14 @@ function volumeSpace(
   { state, stats }: HealthInput,
   mapped: ReadonlyMap<number, number>,
 ): Finding[] {
-  return Object.values(state.volumes).flatMap(({ name, branch, sizeBytes }) => {
+  return Object.values(state.volumes).flatMap(({ name, uuid, branch, sizeBytes }) => {
     // The count is an estimate, which can exceed the size for a while.
     const percent = Math.min(100, Math.floor(((mapped.get(branch) ?? 0) / sizeBytes) * 100));
     if (percent < volumePercentMax || !isMappedKnown(state, stats, branch)) return [];
     return [
       {
         code: "volume_nearly_full",
+        concerns: { volumes: [uuid] },
         subject: `volume ${name}`,
         what: `volume ${name} is ${percent} % written`,
         sinceMs: 0,

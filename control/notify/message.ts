@@ -7,8 +7,11 @@ import type { News } from "./problem-watch.ts";
 
 /** The text of a notification, and its form for each kind of receiver. */
 
-/** ntfy turns a body of more than 4096 bytes into an attachment, and Slack splits a long text. */
-const chatBytesMax = 3500;
+/**
+ * Discord refuses more than 2,000 characters, and has the lowest limit of the services that take
+ * Slack's format. ntfy turns more than 4,096 bytes into an attachment, or refuses them.
+ */
+const chatBytesMax = { slack: 2000, ntfy: 4000 };
 const titleCharactersMax = 160;
 
 /** A notification. A webhook of the format `json` gets exactly this. */
@@ -88,28 +91,46 @@ const ntfyPriorities = { critical: "5", warning: "4", resolved: "3", test: "3" }
 /** The HTTP request for each kind of receiver that has a URL. */
 export const webRequests = {
   json: (message) => ({ method: "POST", headers: json, body: JSON.stringify(message) }),
-  slack: ({ title, text }) => {
+  slack: (message) => {
     // Slack takes what stands in angle brackets for a link or a mention.
-    const escaped = cut(`*${title}*\n${text}`)
-      .replaceAll("&", "&amp;")
-      .replaceAll("<", "&lt;")
-      .replaceAll(">", "&gt;");
-    return { method: "POST", headers: json, body: JSON.stringify({ text: escaped }) };
+    const escaped = (text: string) =>
+      `*${message.title}*\n${text}`
+        .replaceAll("&", "&amp;")
+        .replaceAll("<", "&lt;")
+        .replaceAll(">", "&gt;");
+    const text = chatText(message, chatBytesMax.slack, escaped);
+    return { method: "POST", headers: json, body: JSON.stringify({ text }) };
   },
-  ntfy: ({ title, text, status }) => ({
+  ntfy: (message) => ({
     method: "POST",
     headers: {
       "content-type": "text/plain; charset=utf-8",
-      title: title.replace(/[^ -~]/g, "?"),
-      priority: ntfyPriorities[status],
+      title: message.title.replace(/[^ -~]/g, "?"),
+      priority: ntfyPriorities[message.status],
     },
-    body: cut(text),
+    body: chatText(message, chatBytesMax.ntfy, (text) => text),
   }),
   heartbeat: () => ({ method: "GET", headers: {}, body: "" }),
 } satisfies Record<Exclude<ReceiverSettings["kind"], "mail">, (message: Message) => WebRequest>;
 
-function cut(text: string): string {
-  const bytes = Buffer.from(text);
-  if (bytes.length <= chatBytesMax) return text;
-  return `${bytes.toString("utf8", 0, chatBytesMax)}...\n\`endisk status\` shows the rest.`;
+/** A message that is too long loses its advice first, so that it names as many problems as fit. */
+function chatText(message: Message, bytesMax: number, format: (text: string) => string): string {
+  const fits = (text: string) => Buffer.byteLength(text) <= bytesMax;
+  const whole = format(message.text);
+  if (fits(whole)) return whole;
+  const lines = [
+    ...message.began.map(({ severity, what }) => `${capital(severity)}: ${what}`),
+    ...message.resolved.map(({ what }) => `Resolved: ${what}`),
+  ].map((line) =>
+    printable(line.length > titleCharactersMax ? `${line.slice(0, titleCharactersMax)}...` : line),
+  );
+  const firstOf = (count: number) => {
+    const more = count < lines.length ? [`And ${lines.length - count} more.`] : [];
+    return format(
+      [...lines.slice(0, count), ...more, "`endisk status` shows the rest."].join("\n"),
+    );
+  };
+  let count = 0;
+  while (count < lines.length && fits(firstOf(count + 1))) count += 1;
+  return firstOf(count);
 }

@@ -164,3 +164,24 @@ test("text from outside forges no line, header or mention, and chats get a bound
   assert.equal(headers.title, "END cccccccc warning: ? <!channel>??Bcc: eve");
   assert.ok(Buffer.byteLength(body) < 4096);
 });
+
+test("a message of many problems fits each chat's limit, and names as many as fit", () => {
+  const origin = { id: "1", cluster: "c".repeat(32), brick: 1, wallMs: 0 };
+  const textsOf = (count: number, what: string) => {
+    const began = Array.from({ length: count }, (_, at) =>
+      problem("x", { what: `number ${at} ${what}`, advice: "y".repeat(300) }),
+    );
+    const message = messageOf(origin, { began, resolved: [], announced: [] });
+    const slack: string = JSON.parse(webRequests.slack(message).body).text;
+    return { slack, ntfy: webRequests.ntfy(message).body };
+  };
+  assert.match(textsOf(7, "is down").slack, /number 6 is down\n`endisk status` shows the rest\.$/);
+  for (const count of [1, 7, 500]) {
+    for (const what of ["is down", "&".repeat(900), "\u{1f4a5}".repeat(900)]) {
+      const { slack, ntfy } = textsOf(count, what);
+      assert.ok(slack.length <= 2000, `Discord would refuse ${slack.length} characters`);
+      assert.ok(Buffer.byteLength(ntfy) < 4096);
+    }
+  }
+  assert.match(textsOf(500, "is down").ntfy, /\nAnd \d+ more\.\n/);
+});

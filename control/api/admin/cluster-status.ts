@@ -1,9 +1,11 @@
 import { brickOf, type ClusterState, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { isLasting } from "../../../brick/cluster/placement/failure-domain.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
+import { ofAllVolumes } from "../../health/concerns.ts";
 import type { HealthInput } from "../../health/health-input.ts";
 import { jobsOf } from "../../health/jobs.ts";
-import { problemsOf } from "../../health/problems.ts";
+import { ProblemIndex } from "../../health/problem-index.ts";
+import { findingsOf, problemsIn } from "../../health/problems.ts";
 import { isDataSafe } from "../../health/safety.ts";
 import { absenceTimingOf } from "../../membership/absence.ts";
 import { type BrickStats, writableBytesBy } from "../../node/brick-stats.ts";
@@ -20,8 +22,16 @@ import {
   type Status,
   type Traffic,
 } from "../resources/cluster-resources.ts";
+import type { ResourceProblem } from "../resources/fields.ts";
 import { healthOf } from "./health-view.ts";
-import { eventsAt, jobsAt, problemsAt, stateAt } from "./project-view.ts";
+import {
+  eventsAt,
+  inGeneralTerms,
+  jobsAt,
+  problemsAt,
+  stateAt,
+  withProblemsOf,
+} from "./project-view.ts";
 import {
   brickView,
   byName,
@@ -40,12 +50,20 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
   const { node, activity } = reports;
   const state = node.control.state();
   const input = healthInput(reports);
-  const problems = problemsOf(input);
+  const findings = findingsOf(input);
+  const problems = problemsIn(findings);
   const dataIsSafe = noLeader === undefined && isDataSafe(input, problems);
   if (noLeader !== undefined) problems.unshift(noLeader);
   const jobs = jobsOf(input);
-  const bricks = brickViews(reports, jobs);
-  const volumes = volumeViews(reports, Object.values(state.volumes).sort(byName));
+  const index = new ProblemIndex(
+    noLeader ? [[unserved(reports, noLeader)], ...findings] : findings,
+  );
+  const marked = <Shown extends { uuid: string }>(volume: Shown) =>
+    withOwn(volume, index.about({ volumes: [volume.uuid] }));
+  const bricks = brickViews(reports, jobs).map((brick) =>
+    withOwn(brick, index.about({ bricks: [brick.number] })),
+  );
+  const volumes = volumeViews(reports, Object.values(state.volumes).sort(byName)).map(marked);
   const shards = shardCounts(state);
   const hostCount = hostViews(state, activity).length;
   return {
@@ -71,11 +89,24 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
     chunks: chunksView((pick) => sumOf(reports, pick)),
     bricks,
     volumes,
-    deletedVolumes: deletedVolumeViews(reports),
+    deletedVolumes: deletedVolumeViews(reports).map(marked),
     workers: [...reports.stats].flatMap(([brick, { workers }]) =>
       workers.map((worker) => ({ brick, ...worker })),
     ),
   };
+}
+
+/** The bricks that answer a brick without a leader are cut off with it. */
+function unserved({ node, stats }: Reports, { what }: Problem) {
+  const concerns = {
+    bricks: [node.number, ...stats.keys()],
+    ...ofAllVolumes(node.control.state()),
+  };
+  return { code: "no_leader", what, concerns } as const;
+}
+
+function withOwn<Resource>(resource: Resource, problems: ResourceProblem[] | undefined): Resource {
+  return problems === undefined ? resource : { ...resource, problems };
 }
 
 /** Reduces the cluster's status to what `reports.project` may see. Space stays the cluster's. */
@@ -85,8 +116,14 @@ export function projectOverview(
 ): Overview & Pick<Status, "volumes" | "bricks"> {
   const { clusterId, brick, build, space, failuresMax, rebalance, bricks, health } = status;
   const state = stateAt(reports);
-  const volumes = volumeViews(reports, Object.values(state.volumes).sort(byName));
-  const problems = problemsAt(reports, health.problems);
+  const own = status.volumes.filter(({ project }) => project === reports.project);
+  const known = new Map(
+    own.map(({ uuid, problems }) => [uuid, problems && inGeneralTerms(problems)]),
+  );
+  const volumes = volumeViews(reports, Object.values(state.volumes).sort(byName)).map((volume) =>
+    withOwn(volume, known.get(volume.uuid)),
+  );
+  const problems = withProblemsOf(volumes, problemsAt(reports, health.problems));
   const hosts = hostViews(state, reports.activity).length;
   return {
     ...{ clusterId, brick, build, space, failuresMax, rebalance, volumes },

@@ -1,6 +1,8 @@
 import { isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { isRecovered } from "../../health/bricks/stopping.ts";
 import { problemSeverity } from "../../health/problem-codes.ts";
+import { ProblemIndex } from "../../health/problem-index.ts";
+import { findingsOf } from "../../health/problems.ts";
 import { noQuorumText } from "../../health/quorum.ts";
 import {
   askActivity,
@@ -20,15 +22,17 @@ import {
   type Volume,
 } from "../resources/cluster-resources.ts";
 import { timeOf } from "../resources/fields.ts";
-import { clusterStatus, projectOverview } from "./cluster-status.ts";
-import type { Activity } from "./views.ts";
+import { clusterStatus, healthInput, projectOverview } from "./cluster-status.ts";
+import type { Activity, AllStats } from "./views.ts";
 
 /** How long the bricks' answers are reused, however many dashboards are open. */
 const cacheMs = 1000;
+const noStats: AllStats = new Map();
 
 /** Cached views of the whole cluster for the dashboard. They work without a quorum, too. */
 export class ClusterWatch {
   readonly #node: BrickNode;
+  readonly #indexes = new WeakMap<AllStats, { state: object; atMs: number; index: ProblemIndex }>();
 
   constructor(node: BrickNode) {
     this.#node = node;
@@ -59,6 +63,17 @@ export class ClusterWatch {
     const { stats, noLeader } = await this.reports();
     return noLeader === undefined && isRecovered({ state: this.#node.control.state(), stats });
   });
+
+  /** The problems of the present state, by resource. Without `stats`, only those of the state. */
+  problemIndex(stats: AllStats = noStats): ProblemIndex {
+    const node = this.#node;
+    const [state, atMs] = [node.control.state(), node.platform.clock.nowMs()];
+    const last = this.#indexes.get(stats);
+    if (last?.state === state && atMs - last.atMs < cacheMs) return last.index;
+    const index = new ProblemIndex(findingsOf(healthInput({ node, stats })));
+    this.#indexes.set(stats, { state, atMs, index });
+    return index;
+  }
 
   /** The whole cluster, or what a project may see of it. */
   async live(project?: string): Promise<Live> {

@@ -1,10 +1,11 @@
 import { keptVolumes } from "../../../brick/cluster/cluster-state.ts";
-import { type ProblemCode, problemTable } from "../../health/problem-codes.ts";
+import { meaningOf } from "../../health/problem-codes.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
-import type { EventLog } from "../../state/events.ts";
+import { type EventLog, severities } from "../../state/events.ts";
 import { seenBy } from "../../state/projects/project-scope.ts";
 import { withoutRepositories } from "../../state/volumes/safeguards.ts";
-import type { Job, Problem } from "../resources/cluster-resources.ts";
+import type { Job, Problem, Volume } from "../resources/cluster-resources.ts";
+import type { ResourceProblem } from "../resources/fields.ts";
 
 /**
  * `seenBy` filters the cluster state for a project. This filters what is told in sentences, which
@@ -50,23 +51,17 @@ const plainCodes: ReadonlySet<string> = new Set([
   "limit_near",
 ]);
 
+const referral = { doing: "the admins see more", advice: "ask an admin" };
+
 /** A project's own problems, and in general terms those of the cluster that all projects share. */
 export function problemsAt(viewpoint: Viewpoint, problems: Problem[]): Problem[] {
   const { node, project } = viewpoint;
   if (project === undefined) return problems;
-  const general = ({ code }: { code: string }) => {
-    return { code, what: problemTable[code as ProblemCode][1].slice(0, -1) };
-  };
+  const general = ({ code }: { code: string }) => ({ code, what: meaningOf(code) });
   const shown = problems.flatMap((problem): Problem[] => {
     const [kind, name] = problem.subject.split(" ");
     const effects = problem.effects.map(general);
-    const told = {
-      ...problem,
-      ...general(problem),
-      effects,
-      doing: "the admins see more",
-      advice: "ask an admin",
-    };
+    const told = { ...problem, ...general(problem), effects, ...referral };
     if (kind === "project") return name === project ? [{ ...problem, effects }] : [];
     if (["repository", "mirror", "site", "receiver"].includes(kind!)) return [];
     if (kind !== "volume")
@@ -82,6 +77,26 @@ export function problemsAt(viewpoint: Viewpoint, problems: Problem[]): Problem[]
   return [
     ...new Map(shown.map((problem) => [`${problem.subject} ${problem.what}`, problem])).values(),
   ];
+}
+
+/** The problems of a project's resource. Their own texts may name what belongs to others. */
+export function inGeneralTerms(problems: readonly ResourceProblem[]): ResourceProblem[] {
+  const byCode = new Map(problems.map((problem) => [problem.code, problem]));
+  return [...byCode.values()].map((problem) => ({ ...problem, what: meaningOf(problem.code) }));
+}
+
+/** Adds what only the project's volumes show so far, such as a backup that is stuck. */
+export function withProblemsOf(volumes: readonly Volume[], told: readonly Problem[]): Problem[] {
+  const codes = new Set(told.flatMap((it) => [it, ...it.effects]).map(({ code }) => code));
+  const more = volumes.flatMap(({ name, problems = [] }) =>
+    problems.flatMap((problem) => {
+      if (problem.severity === "info" || codes.has(problem.code)) return [];
+      codes.add(problem.code);
+      return { ...problem, subject: `volume ${name}`, ...referral, effects: [] };
+    }),
+  );
+  const rankOf = ({ severity }: Problem) => severities.indexOf(severity);
+  return [...told, ...more].sort((a, b) => rankOf(b) - rankOf(a));
 }
 
 /** The jobs of the project's volumes. Why one is stalled may name a repository. */

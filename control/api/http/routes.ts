@@ -1,6 +1,7 @@
 import { accountRoutes } from "../accounts/account-routes.ts";
 import { certificateRoutes } from "../accounts/certificate-routes.ts";
 import { credentialRoutes } from "../accounts/credential-routes.ts";
+import { withProblems } from "../admin/resource-problems.ts";
 import { auditRoutes } from "../audit/audit-routes.ts";
 import { backupRoutes, repositoryRoutes } from "../backups/backup-routes.ts";
 import { brickRoutes } from "../bricks/brick-routes.ts";
@@ -20,7 +21,7 @@ import { volumeRoutes } from "../volumes/volume-routes.ts";
  * Everything that the API can do, one row each (admin/route.ts). The server, the OpenAPI
  * description and the types of all clients come from this table.
  */
-export const routes = {
+export const routes = withProblems({
   ...clusterRoutes,
   ...volumeRoutes,
   ...snapshotRoutes,
@@ -39,4 +40,4 @@ export const routes = {
   ...auditRoutes,
   ...receiverRoutes,
   ...certificateRoutes,
-};
+});

@@ -16,7 +16,15 @@ import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { readCertificate } from "../certificate.ts";
-import { about, brickNumber, count, knownTime, listOf, time } from "../resources/fields.ts";
+import {
+  about,
+  brickNumber,
+  count,
+  knownTime,
+  listOf,
+  problems,
+  time,
+} from "../resources/fields.ts";
 import { sealIvBytes, sealReceiverSecret } from "../secret-seal.ts";
 
 const afterSecondsDefault = 120;
@@ -33,8 +41,9 @@ const receiver = z
     mail: z.object(mailFields).optional(),
     messages: about(count, "how many messages about the cluster's problems it has got"),
     open: about(z.array(z.string()), "the problems that it was told of, and that are not resolved"),
-    fault: about(z.string().optional(), "why deliveries keep failing"),
+    fault: about(z.string().optional(), "why deliveries keep failing, or that a test has failed"),
     failingSince: time.optional(),
+    problems,
   })
   .meta({ id: "Receiver" });
 export type Receiver = z.infer<typeof receiver>;
@@ -91,9 +100,11 @@ export const receiverRoutes = {
       const [id, brick] = [`${admin.newId()}-test`, node.number];
       const message = messageOf({ id, cluster: state.clusterId, brick, wallMs: admin.wallMs() });
       const fault = await deliverSealed(node, deps.deliver, { state, receiver: record, message });
-      if (fault !== null) return { brick, fault };
-      if (record.failure) await admin.change({ type: "noteDelivery", id: record.id, why: null });
-      return { brick };
+      // Viewers see what is recorded, so it ends before a recipient and before the server's words.
+      const why = fault?.split(/ \(| \S+@/)[0] ?? null;
+      const isNews = (fault === null) !== (record.failure === undefined);
+      if (isNews) await admin.change({ type: "noteDelivery", id: record.id, why });
+      return fault === null ? { brick } : { brick, fault };
     },
   }),
   "POST /v1/receivers/{name}/remove": route({

@@ -6,6 +6,7 @@ import {
   bytes,
   knownTime,
   labels,
+  problems,
   progressFields,
   time,
   timeOf,
@@ -20,6 +21,7 @@ export const repository = z
     confirmed: about(z.boolean(), "the key in its recovery file was typed in again"),
     bytesPerSecondMax: about(bytes.optional(), "the bandwidth limit of backups, if there is one"),
     brick: about(brickNumber.optional(), "the only brick that can reach it, if not all can"),
+    problems,
   })
   .meta({ id: "Repository" });
 export type Repository = z.infer<typeof repository>;
@@ -55,6 +57,7 @@ export const backup = z
         .optional(),
       "from verify: it has vanished, with all backups of its volume after this time",
     ),
+    problems,
   })
   .meta({ id: "Backup" });
 export type Backup = z.infer<typeof backup>;
@@ -73,6 +76,7 @@ export const backupSchedule = z
     repository: z.string(),
     everySeconds: z.int(),
     keep: about(keepCounts, "retention: how many backups to keep"),
+    problems,
   })
   .meta({ id: "BackupSchedule" });
 export type BackupSchedule = z.infer<typeof backupSchedule>;
@@ -88,6 +92,7 @@ export const backupStatus = z
     queued: about(z.literal(true).optional(), "a backup is due, and waits for its turn"),
     fault: about(z.string().optional(), "why the backup is stalled, and what would help"),
     faultSince: time.optional(),
+    problems,
   })
   .meta({ id: "BackupStatus" });
 export type BackupStatus = z.infer<typeof backupStatus>;

@@ -8,7 +8,17 @@ import { errorCharactersMax, workerStates } from "../../../brick/platform/worker
 import { severities } from "../../state/events.ts";
 import { type AdminFaultCode, statusOfFault } from "../api.ts";
 import { backup } from "./backup-resources.ts";
-import { about, brickNumber, bytes, count, labels, progressFields, rate, time } from "./fields.ts";
+import {
+  about,
+  brickNumber,
+  bytes,
+  count,
+  labels,
+  problems,
+  progressFields,
+  rate,
+  time,
+} from "./fields.ts";
 import { mirrorRole } from "./mirror-resources.ts";
 import { projectField } from "./project-resources.ts";
 import { type Condition, conditionTexts } from "./volume-condition.ts";
@@ -289,6 +299,7 @@ export const volume = z
       "hosts that are logged in now, and at which brick's portal",
     ),
     traffic,
+    problems,
   })
   .meta({ id: "Volume" });
 export type Volume = z.infer<typeof volume>;
@@ -305,6 +316,7 @@ export const deletedVolume = z
     deletedAt: time,
     restorableUntil: time,
     keepSnapshots: about(z.literal(true).optional(), "its snapshots stay when it is destroyed"),
+    problems,
   })
   .meta({ id: "DeletedVolume" });
 export type DeletedVolume = z.infer<typeof deletedVolume>;
@@ -355,6 +367,7 @@ export const brick = z
     portalAddress: about(z.string().optional(), "where hosts log in; a witness has no portal"),
     apiAddress: about(z.string(), "where it serves this API and the dashboard"),
     peerAddress: about(z.string(), "where other bricks reach it"),
+    problems,
   })
   .meta({ id: "Brick" });
 export type Brick = z.infer<typeof brick>;
@@ -496,6 +509,7 @@ export const certificate = z
     fingerprint: about(z.string(), "SHA-256, as browsers show it"),
     selfSigned: about(z.boolean(), "browsers warn about it until you tell them to trust it"),
     pem: about(z.string(), "what programs should trust, as PEM text without a key"),
+    problems,
   })
   .meta({ id: "Certificate" });
 export type Certificate = z.infer<typeof certificate>;

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { Progress } from "../../../brick/metrics/progress.ts";
+import { severities } from "../../state/events.ts";
 import { tokenValidMsMax } from "../../state/values.ts";
 
 /**
@@ -27,6 +28,16 @@ export function about<Schema extends z.ZodType>(schema: Schema, description: str
 export const labels = about(
   z.record(z.string(), z.string()).optional(),
   "what users and programs have noted on it; absent if nothing",
+);
+
+const resourceProblem = z
+  .object({ code: z.string(), severity: z.enum(severities), what: z.string() })
+  .meta({ id: "ResourceProblem" });
+export type ResourceProblem = z.infer<typeof resourceProblem>;
+
+export const problems = about(
+  z.array(resourceProblem).optional(),
+  "in replies to GET: the problems of the status that concern it, the worst first; absent if none",
 );
 
 /** A page of a list. `next` goes into ?after= for the next page, and is absent on the last one. */

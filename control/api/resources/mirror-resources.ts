@@ -1,6 +1,15 @@
 import { z } from "zod";
 import { mirrorSettings } from "../../state/mirrors/mirror-schema.ts";
-import { about, brickNumber, bytes, count, progressFields, rate, time } from "./fields.ts";
+import {
+  about,
+  brickNumber,
+  bytes,
+  count,
+  problems,
+  progressFields,
+  rate,
+  time,
+} from "./fields.ts";
 
 export const mirrorModeNames = mirrorSettings.shape.mode.options;
 
@@ -89,6 +98,7 @@ export const mirror = z
       "absent while no brick reports on the mirror",
     ),
     fault: about(z.string().optional(), "why the last session between the sites failed"),
+    problems,
   })
   .meta({ id: "Mirror" });
 export type Mirror = z.infer<typeof mirror>;

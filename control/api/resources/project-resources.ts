@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { projectName } from "../../state/values.ts";
-import { about, brickNumber, bytes, count } from "./fields.ts";
+import { about, brickNumber, bytes, count, problems } from "./fields.ts";
 
 export const projectField = about(projectName.optional(), "the project that it belongs to");
 
@@ -28,6 +28,7 @@ export const project = z
     contributedBytes: about(bytes, "their capacity while they are up, as an average over 30 days"),
     credit: about(z.number().optional(), "the share of contributedBytes that it earns as quota"),
     bytesPerSecondPerTiB: about(bytes.optional(), "the bandwidth that each contributed TiB earns"),
+    problems,
   })
   .meta({ id: "Project" });
 export type Project = z.infer<typeof project>;

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { schedulePeriods } from "../../../brick/cluster/records/keep-rule.ts";
-import { about, bytes, labels, time } from "./fields.ts";
+import { about, bytes, labels, problems, time } from "./fields.ts";
 
 const member = z.object({
   uuid: z.string(),
@@ -21,6 +21,7 @@ export const snapshot = z
     scheduled: about(z.boolean(), "it was taken on a schedule, and expires by its retention"),
     lockedUntil: about(time.optional(), "it cannot be deleted before this time"),
     onlyBytes: about(bytes.optional(), "what its deletion would free, before copies"),
+    problems,
   })
   .meta({ id: "Snapshot" });
 export type Snapshot = z.infer<typeof snapshot>;
@@ -42,6 +43,7 @@ export const schedule = z
     volumes: about(z.array(z.string()), "without a selector, they are in one snapshot together"),
     keep: about(keepCounts, "retention: how many snapshots to keep"),
     newestAt: time.optional(),
+    problems,
   })
   .meta({ id: "Schedule" });
 export type Schedule = z.infer<typeof schedule>;
@@ -55,6 +57,7 @@ export const journal = z
     oldestAt: time.optional(),
     newestAt: time.optional(),
     onlyBytes: about(bytes.optional(), "what turning it off would free, before copies"),
+    problems,
   })
   .meta({ id: "Journal" });
 export type Journal = z.infer<typeof journal>;

@@ -12,7 +12,7 @@ import { pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal, refusalOf } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { carryOut } from "../mirrors/mirror-routes.ts";
-import { about, bytes, listOf, time, timeOf, tokenMinutes } from "../resources/fields.ts";
+import { about, bytes, listOf, problems, time, timeOf, tokenMinutes } from "../resources/fields.ts";
 
 const quotaBytes = about(
   bytes,
@@ -35,6 +35,7 @@ const site = z
     mirrors: about(z.array(z.string()), "the names of the mirrors to and from it"),
     answers: about(z.boolean().optional(), "absent unless the site was called"),
     fault: about(z.string().optional(), "why it does not answer"),
+    problems,
   })
   .meta({ id: "Site" });
 export type Site = z.infer<typeof site>;

@@ -25,6 +25,7 @@ export class StubNode {
       state: () => this.#older ?? cluster.state,
       loggedState: () => this.#older ?? cluster.state,
       events: () => emptyEventLog,
+      timing: {},
       leader: () => 1,
       peers: () => new Map(),
       members: () => ({ voters: [1] }),

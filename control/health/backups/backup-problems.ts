@@ -10,6 +10,7 @@ import {
   selectorSchedulesOf,
 } from "../../state/schedules/coverage.ts";
 import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
+import { ofBackups, ofRepository, ofVolumes } from "../concerns.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
 import { rangesText } from "../volumes/loss-problems.ts";
 import {
@@ -49,7 +50,12 @@ function storeTroubles({ state, stats }: HealthInput): Finding[] {
     const name = repositoryById(state, id)?.name;
     if (name === undefined) return [];
     const subject = `repository ${name}`;
-    const common = { subject, what: `${subject}: ${text}`, sinceMs: 0 };
+    const common = {
+      subject,
+      what: `${subject}: ${text}`,
+      sinceMs: 0,
+      concerns: ofRepository(name),
+    };
     if (kind === "hang") {
       const doing = "other repositories are not affected; its backups resume once it answers";
       const advice = `check its mount or its network; \`endisk repository test ${name}\` tries it again`;
@@ -78,6 +84,7 @@ function stuckRuns({ state }: HealthInput): Finding[] {
     return [
       {
         code: "backup_stuck",
+        concerns: { ...ofBackups(run.uuids, name), repositories: [name] },
         subject: `repository ${name}`,
         what,
         sinceMs: obstacle.sinceMs,
@@ -91,11 +98,12 @@ function stuckRuns({ state }: HealthInput): Finding[] {
 }
 
 function stuckRestores({ state }: HealthInput): Finding[] {
-  return Object.values(state.volumes).flatMap(({ name, restore }): Finding | [] => {
+  return Object.values(state.volumes).flatMap(({ name, uuid, restore }): Finding | [] => {
     if (restore === undefined || restore.fault === "") return [];
     const repository = repositoryById(state, restore.repository);
     return {
       code: "restore_stuck",
+      concerns: { volumes: [uuid] },
       subject: `volume ${name}`,
       what: `the restore of volume ${name} is stuck: ${restore.fault}`,
       sinceMs: 0,
@@ -107,10 +115,11 @@ function stuckRestores({ state }: HealthInput): Finding[] {
 }
 
 function damagedRestores({ state }: HealthInput): Finding[] {
-  return Object.values(state.volumes).flatMap(({ name, restore }): Finding | [] => {
+  return Object.values(state.volumes).flatMap(({ name, uuid, restore }): Finding | [] => {
     if (restore?.damage === undefined || restore.isLossAccepted) return [];
     return {
       code: "restore_damaged",
+      concerns: { volumes: [uuid] },
       subject: `volume ${name}`,
       what: `volume ${name} cannot be restored completely: its backup is damaged or gone within ${rangesText(restore.damage.ranges, 0)}`,
       sinceMs: 0,
@@ -126,6 +135,7 @@ function givenUp({ state }: HealthInput): Finding[] {
     if (volume === undefined || repository === undefined) return [];
     return {
       code: "backup_failed",
+      concerns: ofBackups([uuid], repository.name),
       subject: `volume ${volume.name}`,
       what: `the last backup of volume ${volume.name} to ${repository.name} failed: ${fault}`,
       sinceMs,
@@ -153,6 +163,7 @@ function unscheduledVolumes({ state }: HealthInput): Finding[] {
   return [
     {
       code: "schedule_missing",
+      concerns: ofVolumes(all.map(({ volume }) => volume)),
       subject: "cluster",
       what: `${what} of ${volumesText(state, uuids)}${more}`,
       sinceMs: 0,
@@ -172,6 +183,7 @@ function skippedVolumes({ state }: HealthInput): Finding[] {
     if (uuids.length === 0) return [];
     return {
       code: "backup_skipped",
+      concerns: { ...ofBackups(uuids, name), repositories: [name] },
       subject: `repository ${name}`,
       what: `the schedule of ${selectorText(selector)} skips the encrypted ${volumesText(state, uuids)}, because repository ${name} is not encrypted`,
       sinceMs: 0,
@@ -189,18 +201,19 @@ function forgottenVolumes({ state }: HealthInput): Finding[] {
     .map(({ selector: { project, label } }) => ({ project, label }));
   const isAnyScheduled = selectors.length + state.backupSchedules.length > 0;
   if (!isAnyScheduled && state.backedUp.length === 0) return [];
-  const names = unsavedVolumes(state)
+  const volumes = unsavedVolumes(state)
     .filter(
       ({ schedules, takenMs }) =>
         takenMs !== undefined || (isAnyScheduled && schedules.length === 0),
     )
     .filter(({ volume }) => !selectors.some((selector) => matchesSelector(volume, selector)))
-    .map(({ volume }) => volume.name)
-    .sort();
-  if (names.length === 0) return [];
+    .map(({ volume }) => volume);
+  if (volumes.length === 0) return [];
+  const names = volumes.map(({ name }) => name).sort();
   return [
     {
       code: "backup_missing",
+      concerns: ofVolumes(volumes),
       subject: "cluster",
       what: `there is no backup schedule, and no backup of the last ${recentBackupDays} days, for ${counted(names.length, "volume")}: ${listText(names)}`,
       sinceMs: 0,
@@ -214,6 +227,7 @@ function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup)
   const none = isFirst ? "no backup" : "no new backup";
   return {
     code: "backup_old",
+    concerns: ofBackups([volume.uuid], repository.name),
     subject: `volume ${volume.name}`,
     what: `volume ${volume.name} has ${none} in ${repository.name}, though one is due every ${durationText(everyMs)}`,
     sinceMs,
@@ -228,6 +242,7 @@ function damagedBackups({ state }: HealthInput): Finding[] {
     .filter(({ damagedCount }) => damagedCount > 0)
     .map(({ name, damagedCount, tendedMs }) => ({
       code: "backups_damaged",
+      concerns: ofRepository(name),
       subject: `repository ${name}`,
       what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read completely, or are gone`,
       sinceMs: tendedMs,
@@ -242,6 +257,7 @@ function uncheckedRepositories({ state, wallMs }: HealthInput): Finding[] {
     .filter(({ tendedMs }) => Math.abs(wallMs - tendedMs) >= uncheckedMsMax)
     .map(({ name, tendedMs }) => ({
       code: "repository_unchecked",
+      concerns: ofRepository(name),
       subject: `repository ${name}`,
       what: `repository ${name} has missed its daily check, so its backups may be gone`,
       sinceMs: Math.min(tendedMs, wallMs),
@@ -256,6 +272,7 @@ function unconfirmedKeys({ state }: HealthInput): Finding[] {
     .filter(({ isConfirmed }) => !isConfirmed)
     .map(({ name }) => ({
       code: "recovery_key_unconfirmed",
+      concerns: { repositories: [name] },
       subject: `repository ${name}`,
       what: `nobody has confirmed that the recovery key of repository ${name} is saved`,
       sinceMs: 0,

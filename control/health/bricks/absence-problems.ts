@@ -7,12 +7,14 @@ import {
   type ShardRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import { hasBadLinks } from "../../../brick/cluster/placement/bypass.ts";
+import { mayHoldChunks } from "../../../brick/cluster/placement/placement.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { isAwaited } from "../../state/bricks/brick-commands.ts";
 import { failedDiskText } from "../../state/bricks/event-rules-bricks.ts";
 import { bricksText, counted, isAre } from "../../state/counted-text.ts";
 import { isIrreplaceable } from "../../state/shards/fallbacks.ts";
 import { holdsReplica, liveMembers } from "../../state/shards/shard-commands.ts";
+import { type Concerns, ofAllVolumes, ofBricks } from "../concerns.ts";
 import {
   causesOf,
   type Finding,
@@ -93,6 +95,7 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
   const hindrance = first.moving ? copyHindrance(facts) : null;
   return {
     code: "brick_down",
+    concerns: ofAbsent(state, down),
     subject: named,
     what: first.hasFailedDisk || first.isUnmounted ? failedDiskText(first) : absent,
     sinceMs: wallOf(facts, sinceMs),
@@ -101,6 +104,15 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
     isCause: causesOf(numbers),
     because: numbers.map(latencyOf),
   };
+}
+
+/** The bricks, and every volume until the copies on them are rebuilt. */
+function ofAbsent(state: ClusterState, bricks: readonly BrickRecord[]): Concerns {
+  const down = downBricks(state);
+  const isMissed = bricks.some(
+    (brick) => down.includes(brick.number) || (brick.moving && !mayHoldChunks(brick)),
+  );
+  return { ...ofBricks(bricks), ...(isMissed && ofAllVolumes(state)) };
 }
 
 /** Describes how reads and writes are affected while these bricks are down. */
@@ -179,6 +191,7 @@ function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null 
   const patience = isRemoved ? "wait" : `wait; when it is done, ${remove}`;
   return {
     code: isRemoved ? "brick_removed" : "brick_failed",
+    concerns: ofAbsent(facts.state, [brick]),
     subject,
     what: isRemoved
       ? `brick ${number} was removed, and not all of its copies are rebuilt yet`
@@ -197,6 +210,7 @@ function draining(facts: HealthInput, brick: BrickRecord): Finding {
   const subject = `brick ${number}`;
   const common = {
     code: "brick_draining",
+    concerns: { bricks: [number] },
     subject,
     sinceMs: notedAt(facts, "brick_draining", subject),
     isCause: causesOf([number]),
@@ -226,6 +240,7 @@ function drainingDown(facts: HealthInput, brick: BrickRecord): Finding {
   const limit = copyHindrance(facts);
   return {
     code: "brick_down",
+    concerns: ofAbsent(facts.state, [brick]),
     subject: `brick ${number}`,
     what: `brick ${number} ${brick.isStopping ? "was stopped" : "is down"} while it is being drained`,
     sinceMs: wallOf(facts, downSinceMs),
@@ -245,6 +260,7 @@ function arrivalProblem(facts: HealthInput, brick: BrickRecord): Finding | null 
   if (status === "joining") {
     return {
       code: "brick_joining",
+      concerns: { bricks: [number] },
       subject,
       what: `brick ${number} has joined, but has not contacted the cluster yet`,
       sinceMs: notedAt(facts, "brick_joined", subject),
@@ -255,6 +271,7 @@ function arrivalProblem(facts: HealthInput, brick: BrickRecord): Finding | null 
   if (status !== "up" || facts.stats.has(number)) return null;
   return {
     code: "brick_silent",
+    concerns: { bricks: [number] },
     subject,
     what: `brick ${number} does not answer`,
     sinceMs: 0,

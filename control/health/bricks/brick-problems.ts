@@ -1,4 +1,4 @@
-import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
+import { type BrickRecord, volumeNamed } from "../../../brick/cluster/cluster-state.ts";
 import { isRefilling } from "../../../brick/cluster/losses.ts";
 import { mayHoldChunks } from "../../../brick/cluster/placement/placement.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
@@ -38,6 +38,7 @@ function olderCopies(facts: HealthInput): Finding[] {
     .filter((brick) => isRefilling(brick) && mayHoldChunks(brick))
     .map(({ number }) => ({
       code: "older_copy",
+      concerns: { bricks: [number] },
       subject: `brick ${number}`,
       what: `brick ${number} was started from an older copy of its folder, so data written since that copy may have one copy fewer`,
       sinceMs: notedAt(facts, "brick_rolled_back", `brick ${number}`),
@@ -58,6 +59,7 @@ function refusedClones({ events, wallMs }: HealthInput): Finding[] {
   );
   return [...new Map(recent.map((event) => [event.subject, event])).values()].map((event) => ({
     code: "clone_refused",
+    concerns: { bricks: [Number(event.subject.split(" ")[1])] },
     subject: event.subject,
     what: event.text,
     sinceMs: event.wallMs,
@@ -81,6 +83,7 @@ function damagedDisk(facts: HealthInput, brick: BrickRecord, stats: BrickStats):
       healedChunks < found ? "; the others were not in use, unless they are named as lost" : "";
     findings.push({
       code: chunksInDoubt ? "chunks_damaged" : "damage_healed",
+      concerns: { bricks: [number] },
       subject,
       what: `brick ${number} has found ${counted(found, "damaged chunk")} since it started, and healed ${healedChunks}`,
       sinceMs: notedAt(facts, "damage_found", subject),
@@ -96,6 +99,7 @@ function damagedDisk(facts: HealthInput, brick: BrickRecord, stats: BrickStats):
     const isOpen = mayLackChunks(facts, brick);
     findings.push({
       code: isOpen ? "log_damaged" : "damage_healed",
+      concerns: { bricks: [number] },
       subject,
       what: `the log of brick ${number} ${isOpen ? "is" : "was"} damaged${ranges}`,
       sinceMs: notedAt(facts, "log_damaged", subject),
@@ -109,6 +113,7 @@ function damagedDisk(facts: HealthInput, brick: BrickRecord, stats: BrickStats):
   } else if (stats.hasUnhealedDamage && !isRefilling(brick)) {
     findings.push({
       code: "damage_unhealed",
+      concerns: { bricks: [number] },
       subject,
       what: `brick ${number} has damage that is not healed yet, so some data may have one copy fewer`,
       sinceMs: 0,
@@ -132,6 +137,10 @@ function missingKeys(
   return [
     {
       code: "key_missing",
+      concerns: {
+        bricks: [number],
+        volumes: keysLacking.flatMap((name) => volumeNamed(facts.state, name)?.uuid ?? []),
+      },
       subject,
       what: `brick ${number} does not have the key of ${volumes}`,
       sinceMs: notedAt(facts, "key_missing", subject),
@@ -150,6 +159,7 @@ function differentBuilds({ stats, build }: HealthInput): Finding[] {
   return [
     {
       code: "builds_differ",
+      concerns: { bricks: others.map(([number]) => number) },
       subject: named,
       what: `${named} ${others.length === 1 ? "runs" : "run"} build ${builds}, but another brick runs ${build}`,
       sinceMs: 0,
@@ -164,6 +174,7 @@ function incompatibleBuilds({ state, stats }: HealthInput): Finding[] {
     if (!installed || levelRefusal(state.level, installed.levels) === null) return [];
     return {
       code: "build_incompatible",
+      concerns: { bricks: [number] },
       subject: `brick ${number}`,
       what: `the machine of brick ${number} has build ${installed.build} installed, which does not know the cluster's feature level ${state.level}`,
       sinceMs: 0,
@@ -180,6 +191,7 @@ function differentStates({ stats }: HealthInput): Finding[] {
   return [
     {
       code: "states_differ",
+      concerns: { bricks: diverged },
       subject: named,
       what: `the cluster state of ${named} differs from that of others, although the commands were the same`,
       sinceMs: 0,
@@ -201,6 +213,7 @@ function differentClocks({ stats, wallMs }: HealthInput): Finding[] {
   return [
     {
       code: "clocks_differ",
+      concerns: { bricks: others.map(([number]) => number) },
       subject: named,
       what: `the ${clocks} of ${named} ${isAre(others.length)} ${upTo}${durationText(mostMs)} off from that of another brick`,
       sinceMs: 0,

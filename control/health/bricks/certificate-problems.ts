@@ -22,6 +22,7 @@ export function certificateProblems({ state, wallMs }: HealthInput): Finding[] {
   return [
     {
       code: "certificate_ends",
+      concerns: { certificates: ["browsers"] },
       subject: "cluster",
       what: `the certificate for browsers ${ends === undefined ? "cannot be read" : when}`,
       sinceMs: 0,
@@ -43,6 +44,7 @@ function missingNames(certificate: X509Certificate, missing: readonly string[]):
   return [
     {
       code: "certificate_names",
+      concerns: { certificates: ["browsers"] },
       subject: "cluster",
       what: `the certificate for browsers is not valid for ${listText(missing)}`,
       sinceMs: 0,

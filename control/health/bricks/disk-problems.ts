@@ -24,6 +24,7 @@ export function diskProblems({ stats }: HealthInput): Finding[] {
       const disk = `disk ${device}${model && ` (${model})`} of ${subject}`;
       const drain = `\`endisk brick drain ${number}\``;
       const common = {
+        concerns: { bricks: [number] },
         subject,
         sinceMs: 0,
         doing: "END still uses it, and checks all that it reads",
@@ -61,6 +62,7 @@ export function sickDiskProblems(facts: HealthInput): Finding[] {
     const { doing, remedy, labels = [] } = outlookOf(facts, brick);
     return {
       code,
+      concerns: { bricks: [number] },
       subject,
       what: sickDiskText(brick),
       sinceMs: notedAt(facts, code, subject),
@@ -103,6 +105,7 @@ export function classProblems(
   return [
     {
       code: "classes_mixed",
+      concerns: { bricks: spinning },
       subject: "cluster",
       what: `${bricksText(spinning)} ${isAre(spinning.length)} on spinning disks, and others on flash`,
       sinceMs: 0,

@@ -15,6 +15,7 @@ import { parseAddress } from "../../../brick/rpc/address.ts";
 import { voteSpread } from "../../planning/voters.ts";
 import { counted, listText } from "../../state/counted-text.ts";
 import { isLoopback } from "../../state/hosts/access.ts";
+import { ofAllVolumes, ofBricks } from "../concerns.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
 
 /** Failure domains whose loss would stop the cluster, or lose data. */
@@ -39,6 +40,7 @@ function racksDiffer(state: ClusterState, bricks: readonly BrickRecord[]): Findi
       const list = listText(some.map(({ number, domain }) => `${domain} for brick ${number}`));
       return {
         code: "domains_differ",
+        concerns: ofBricks(some),
         subject: "cluster",
         what: `the bricks of ${nameOf(state, some, machineOf)} name different failure domains: ${list}`,
         sinceMs: 0,
@@ -59,6 +61,7 @@ function oneMachine(state: ClusterState, bricks: readonly BrickRecord[]): Findin
   return [
     {
       code: "one_machine",
+      concerns: ofBricks(holders),
       subject: "cluster",
       what: `${nameOf(state, holders, machineOf)} has all data: without it nothing is served, and with it all would be lost`,
       sinceMs: 0,
@@ -83,7 +86,7 @@ function votesTogether(state: ClusterState, bricks: readonly BrickRecord[]): Fin
       if (some.length < 2 || 2 * some.length < voters.length || told.has(name)) return [];
       told.add(name);
       const what = `${name} has ${some.length} of ${counted(voters.length, "voter")}: without it the cluster stops`;
-      const common = { subject: "cluster", what, sinceMs: 0 };
+      const common = { concerns: ofBricks(some), subject: "cluster", what, sinceMs: 0 };
       if (spread !== rackOf && spread !== domainOf) {
         const doing = "votes are divided as soon as there are three failure domains";
         const advice =
@@ -120,6 +123,7 @@ function copiesTogether({ state, stats }: HealthInput, bricks: readonly BrickRec
         advice = "add space in another failure domain";
       return {
         code: "copies_together",
+        concerns: { ...ofBricks(some), ...ofAllVolumes(state) },
         subject: "cluster",
         what: `${nameOf(state, some, domainOf)} has all copies of some data: with it they would be lost`,
         sinceMs: 0,

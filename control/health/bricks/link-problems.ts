@@ -38,6 +38,7 @@ function faultyNetwork(facts: HealthInput, brick: BrickRecord): Finding {
   const subject = `brick ${number}`;
   return {
     code: "network_faulty",
+    concerns: { bricks: [number] },
     subject,
     what: badLinksText(brick),
     sinceMs: notedAt(facts, "network_faulty", subject),
@@ -60,6 +61,7 @@ function closedAddresses({ state, stats }: HealthInput, brick: BrickRecord): Fin
   return [
     {
       code: "address_unreachable",
+      concerns: { bricks: [number] },
       subject: `brick ${number}`,
       what: `no other brick can connect to brick ${number} at its ${named.join(", or its ")}`,
       sinceMs: 0,
@@ -86,6 +88,7 @@ function brokenLinkProblems(facts: HealthInput): Finding[] {
   return [
     {
       code: "link_broken",
+      concerns: { bricks: links.flat() },
       subject: "network",
       what: `bricks ${first[0]} and ${first[1]} cannot reach each other${others.join("")}${more}${cause}`,
       sinceMs: notedAt(facts, "link_broken", "network"),

@@ -14,7 +14,9 @@ export function memoryProblems({ stats }: HealthInput): Finding[] {
     if (found === null) return [];
     const subject = `brick ${number}`;
     const what = `${subject} ${found.what} its memory budget of ${text(brick.memoryBytes)}`;
-    return [{ ...found, code: "memory_small", subject, what, sinceMs: 0 }];
+    return [
+      { ...found, code: "memory_small", concerns: { bricks: [number] }, subject, what, sinceMs: 0 },
+    ];
   });
 }
 

@@ -11,6 +11,7 @@ export function secretProblems(facts: HealthInput): Finding[] {
   const findings = leftOut.map(
     (number): Finding => ({
       code: "secret_missing",
+      concerns: { bricks: [number] },
       subject: `brick ${number}`,
       what: `brick ${number} was left out when the cluster's secret was rotated`,
       sinceMs: rotatedMs,
@@ -21,6 +22,7 @@ export function secretProblems(facts: HealthInput): Finding[] {
   if (progress !== null) {
     findings.push({
       code: "rotation_unfinished",
+      concerns: {},
       subject: "cluster",
       what: "the rotation of the cluster's secret is unfinished, so the old one may still work",
       sinceMs: notedAt(facts, "rotation_begun", "cluster"),
@@ -32,6 +34,7 @@ export function secretProblems(facts: HealthInput): Finding[] {
   if (exposedBy.length > 0 && rotation === null) {
     findings.push({
       code: "secret_exposed",
+      concerns: {},
       subject: "cluster",
       what: `the cluster's secret is still in the folder of lost ${bricksText(exposedBy)}`,
       sinceMs: notedAt(facts, "brick_removed", `brick ${exposedBy[0]}`),

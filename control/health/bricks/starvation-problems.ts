@@ -18,6 +18,7 @@ export function starvationProblems(facts: HealthInput): Finding[] {
   return [
     {
       code: "brick_starved",
+      concerns: { bricks: starved },
       subject: bricksText(starved),
       what: starvationText(starved),
       sinceMs: notedAt(facts, "brick_starved", `brick ${starved[0]}`),

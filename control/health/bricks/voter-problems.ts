@@ -1,3 +1,4 @@
+import { ofAllVolumes } from "../concerns.ts";
 import {
   type BrickRecord,
   type ClusterState,
@@ -21,6 +22,7 @@ export function voterProblems(facts: HealthInput): Finding[] {
   return [
     {
       code: "quorum_thin",
+      concerns: { bricks: numbers, ...ofAllVolumes(state) },
       subject: "cluster",
       what: `${away.length} of ${counted(voters.length, "voter")} ${isAre(away.length)} down (${named}): if another one fails, the cluster stops`,
       sinceMs: since === 0 ? 0 : wallOf(facts, since),
@@ -40,6 +42,7 @@ function singleVoter({ bricks }: ClusterState, voters: readonly BrickRecord[]): 
   return [
     {
       code: "single_voter",
+      concerns: { bricks: [number] },
       subject: "cluster",
       what: `brick ${number} is the only voter of the control plane: without it nothing is served`,
       sinceMs: 0,

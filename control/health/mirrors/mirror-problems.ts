@@ -105,7 +105,8 @@ export function mirrorProblems(facts: HealthInput): Finding[] {
   const bySite = Map.groupBy(mirrorViews(facts), ({ site }) => site);
   const findings = Object.entries<Rule>(mirrorRules).flatMap(([code, rule]) =>
     [...bySite.values()].flatMap((all): Finding | [] => {
-      const [first, ...others] = all.filter(rule.applies);
+      const found = all.filter(rule.applies);
+      const [first, ...others] = found;
       if (first === undefined) return [];
       const { what, ...words } = rule.words(first);
       const likewise = `; likewise ${listText(others.map(({ name }) => name))}`;
@@ -113,6 +114,13 @@ export function mirrorProblems(facts: HealthInput): Finding[] {
       return {
         ...{ code: code as ProblemCode, subject, sinceMs: 0, ...words },
         what: others.length === 0 ? what : `${what}${likewise}`,
+        concerns: {
+          mirrors: found.map(({ name }) => name),
+          volumes: found.flatMap(({ id }) =>
+            facts.state.mirrors[id]!.members.map(({ uuid }) => uuid),
+          ),
+          sites: [first.site],
+        },
         isCause: [subject],
         because: [subject],
       };
@@ -145,5 +153,8 @@ function smallBuffers({ state, stats }: HealthInput): Finding[] {
   const what = `the UDP receive buffer for mirrors is below ${sizeText(siteBufferBytesWanted)} on ${bricksText(small)}`;
   const doing = "packets that overflow it are repaired or sent again, which slows mirrors with FEC";
   const advice = `run \`sysctl -w net.core.rmem_max=${siteBufferBytesWanted}\` there, and restart the bricks`;
-  return [{ code: "mirror_buffer_small", subject: "cluster", sinceMs: 0, what, doing, advice }];
+  const concerns = { bricks: small };
+  return [
+    { code: "mirror_buffer_small", concerns, subject: "cluster", sinceMs: 0, what, doing, advice },
+  ];
 }

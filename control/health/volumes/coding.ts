@@ -17,6 +17,7 @@ import type { Job, Volume } from "../../api/resources/cluster-resources.ts";
 import { progressView } from "../../api/resources/fields.ts";
 import { codeCounts } from "../../node/brick-stats.ts";
 import { bricksText, isAre, protectionName } from "../../state/counted-text.ts";
+import { ofVolumes } from "../concerns.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
 
 /** How far erasure coding and compression have come, from the counts of the shards' primaries. */
@@ -101,6 +102,7 @@ export function codeProblems(facts: Facts): Finding[] {
     return [
       {
         code: "code_blocked",
+        concerns: ofVolumes([volume]),
         subject: `volume ${volume.name}`,
         what: `${sizeText(coding.dueBytes)} of volume ${volume.name} cannot be converted to ${protectionName(volume)}`,
         sinceMs: 0,

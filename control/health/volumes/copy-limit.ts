@@ -57,6 +57,14 @@ export function copyLimit(state: ClusterState): CopyLimit | null {
   return { what, advice: `${add}, or destroy it now: ${riddanceText(state, first.uuid)}` };
 }
 
+/** The volumes that `copyLimit` is about. */
+export function tooWideVolumes(state: ClusterState): VolumeRecord[] {
+  const { length } = Object.values(state.bricks).filter(isLasting).filter(isExpected);
+  return keptVolumes(state)
+    .filter(({ copies }) => copies > length)
+    .concat(uncarriedVolumes(state));
+}
+
 /** Why missing copies of `blockedBytes` are not made. Null unless that is for lack of space. */
 export function rebuildLimit(state: ClusterState, blockedBytes: number): CopyLimit | null {
   if (blockedBytes === 0 || !isTight(state)) return null;

@@ -23,6 +23,7 @@ import { bricksText, counted, listText } from "../../state/counted-text.ts";
 import { mirrorUsing } from "../../state/mirrors/mirror-rules.ts";
 import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
 import { lossPrefix } from "../../state/values.ts";
+import { ofAllVolumes } from "../concerns.ts";
 import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "../health-input.ts";
 import { downBricks } from "../safety.ts";
 import { riddanceText } from "./copy-limit.ts";
@@ -43,6 +44,7 @@ function lastCopies({ state }: HealthInput): Finding[] {
       if (name === undefined || mirrorOf(state, uuid)) return [];
       return {
         code: "mirror_last_copy",
+        concerns: { volumes: [uuid] },
         subject: `volume ${name}`,
         what: `volume ${name} has left its mirror and may be the last whole copy: the primary has lost a part of its address map`,
         sinceMs: 0,
@@ -55,8 +57,9 @@ function lastCopies({ state }: HealthInput): Finding[] {
 
 function incompleteCopies({ state }: HealthInput): Finding[] {
   const incomplete = Object.values(state.volumes).filter(({ isIncomplete }) => isIncomplete);
-  return incomplete.map(({ name }) => ({
+  return incomplete.map(({ name, uuid }) => ({
     code: "data_incomplete",
+    concerns: { volumes: [uuid] },
     subject: `volume ${name}`,
     what: `volume ${name} is a copy that its mirror has never completed`,
     sinceMs: 0,
@@ -77,6 +80,7 @@ export function doubtProblems({ state }: HealthInput): Finding[] {
   return [
     {
       code: "data_in_doubt",
+      concerns: ofAllVolumes(state),
       subject: "cluster",
       what: "it is not known yet whether all data still has a copy",
       sinceMs: 0,
@@ -97,6 +101,11 @@ function lostMaps(facts: HealthInput): Finding[] {
   if (shards.length === 0) return [];
   return volumesIn(state, shards).map(({ name, uuid }) => ({
     code: "data_lost",
+    concerns: {
+      volumes: [uuid],
+      journals: [uuid],
+      snapshots: snapshotsOf(state, uuid).map(({ id }) => id),
+    },
     subject: `volume ${name}`,
     what: `${volumeText(state, uuid, name)} and its snapshots have lost data for good: all replicas of a part of its address map are gone`,
     sinceMs: notedAt(facts, "data_lost", `volume ${name}`),
@@ -150,6 +159,7 @@ function lostChunks({ state }: HealthInput): Finding[] {
     return [
       {
         code: "data_lost",
+        concerns: { volumes: [uuid], ...past?.concerns },
         subject: `volume ${name}`,
         what: `${what.join("; ")}${more}`,
         sinceMs,
@@ -210,7 +220,11 @@ function pastLoss(state: ClusterState, uuid: string, byBranch: Map<number, Branc
   const ranges = [...hit].flatMap(({ past }) => past.ranges);
   const unlisted = [...hit].some(({ past }) => bytesIn(past.ranges) < past.bytes);
   const text = rangesText(ranges, unlisted ? Number.POSITIVE_INFINITY : 0);
-  return { names: names.join(" and "), ranges: text, advice };
+  const concerns = {
+    snapshots: snapshots.map(({ id }) => id),
+    journals: lines.length > 0 ? [uuid] : [],
+  };
+  return { names: names.join(" and "), ranges: text, advice, concerns };
 }
 
 /** Lists ranges as "bytes 0 to 4095, 65536 to 69631". Adds "and others" if some are left out. */

@@ -3,6 +3,7 @@ import {
   type ClusterState,
   isLed,
   isReachable,
+  keptVolumes,
   type ShardRecord,
   widenedVolumes,
 } from "../../../brick/cluster/cluster-state.ts";
@@ -20,6 +21,7 @@ import {
   liveMembers,
   replicasNow,
 } from "../../state/shards/shard-commands.ts";
+import { type Concerns, ofAllVolumes, ofVolumes } from "../concerns.ts";
 import {
   causesOf,
   diskOf,
@@ -30,7 +32,7 @@ import {
 } from "../health-input.ts";
 import { copyProgress, raiseHindrance, rebuildHindrance } from "../jobs.ts";
 import { downBricks } from "../safety.ts";
-import { copyLimit } from "./copy-limit.ts";
+import { copyLimit, tooWideVolumes } from "./copy-limit.ts";
 
 /** Garbage collection is reported as stuck when one epoch takes longer than this. */
 export const gcStuckAfterMs = 15 * 60_000;
@@ -76,6 +78,7 @@ function unavailable(facts: HealthInput): Finding[] {
     onMap(
       {
         code: "shards_unavailable",
+        concerns: usersOf(state, shards),
         what: `${of(shards.length, facts)} unavailable, so some reads and writes wait: no complete replica is running`,
         doing: `hosts get BUSY and retry; ${outlook}`,
         advice,
@@ -101,6 +104,7 @@ function unled(facts: HealthInput): Finding[] {
   return [
     onMap({
       code: "shards_unled",
+      concerns: usersOf(state, shards),
       what: `${of(shards.length, facts)} without a primary`,
       doing: "another replica takes over within seconds; commands wait for it",
       advice: "wait; if it persists, check that most bricks run and reach each other",
@@ -136,6 +140,7 @@ function short(facts: HealthInput): Finding[] {
   const action = isAnyDown ? "start the bricks that are down" : "keep all bricks running";
   const problem = {
     code: "shards_degraded",
+    concerns: usersOf(state, shards),
     what: `${of(shards.length, facts)} short of replicas: fewer than ${wanted} complete ones are running`,
     doing,
     advice: `${action}; another failure could make these shards unavailable`,
@@ -153,6 +158,7 @@ function damaged(facts: HealthInput): Finding[] {
     .filter((number) => shards.some((shard) => isDamaged(shard, number)));
   const problem = {
     code: "replicas_damaged",
+    concerns: { ...usersOf(state, shards), bricks },
     what: `${counted(shards.length, "map shard")} with a damaged replica, on ${bricksText(bricks)}`,
     doing: shards.every((shard) => liveMembers(state, shard).length > 0)
       ? "intact replicas lead, and the damaged ones are restored from them"
@@ -171,6 +177,7 @@ function tooFewBricks({ state }: HealthInput): Finding[] {
   return [
     {
       code: "too_few_bricks",
+      concerns: ofVolumes(tooWideVolumes(state)),
       subject: "cluster",
       what: limit.what,
       sinceMs: 0,
@@ -194,6 +201,7 @@ function uncountedCopies({ state, stats }: HealthInput): Finding[] {
   return [
     {
       code: "copies_missing",
+      concerns: ofAllVolumes(state),
       subject: "cluster",
       sinceMs: 0,
       because: ["too few bricks", "copies together", "space", "full brick"],
@@ -217,6 +225,7 @@ function missingCopies(facts: HealthInput): Finding[] {
   const down = bricks.filter(({ status }) => status === "down");
   const common = {
     code: "copies_missing",
+    concerns: ofAllVolumes(state),
     subject: "cluster",
     sinceMs: 0,
     because: [
@@ -250,7 +259,8 @@ function blockedCopies(facts: HealthInput): Finding[] {
   const limit = raiseHindrance(facts);
   if (limit === null) return [];
   const doing = "the data keep the copies that they have, and END goes on once there is space";
-  return [{ code: "copies_blocked", subject: "cluster", sinceMs: 0, doing, ...limit }];
+  const concerns = ofVolumes(widenedVolumes(facts.state));
+  return [{ code: "copies_blocked", concerns, subject: "cluster", sinceMs: 0, doing, ...limit }];
 }
 
 function stuckGarbage(facts: HealthInput): Finding[] {
@@ -271,6 +281,7 @@ function stuckGarbage(facts: HealthInput): Finding[] {
   return [
     {
       code: "garbage_stuck",
+      concerns: {},
       subject: "cluster",
       what: `garbage collection is stuck after epoch ${marked}: ${why}`,
       sinceMs: facts.wallMs - tookMs,
@@ -292,6 +303,14 @@ function causesIn(state: ClusterState, shards: readonly ShardRecord[]): string[]
 function awayOf(state: ClusterState, bricks: readonly number[]): number[] {
   const away = new Set(bricks.filter((number) => !isReachable(brickOf(state, number))));
   return [...away].sort((a, b) => a - b);
+}
+
+/** The volumes that have a part of their address map in these shards. */
+function usersOf(state: ClusterState, shards: readonly ShardRecord[]): Concerns {
+  const some = new Set(shards);
+  return ofVolumes(
+    keptVolumes(state).filter((volume) => volume.shards.some((at) => some.has(state.shards[at]!))),
+  );
 }
 
 function onMap(problem: Omit<Finding, "subject" | "sinceMs">, sinceMs = 0): Finding {

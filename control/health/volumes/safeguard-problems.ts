@@ -1,5 +1,6 @@
 import { volumeNamed } from "../../../brick/cluster/cluster-state.ts";
 import { leftBehind, safeguardIn, safeguardsOf } from "../../state/volumes/safeguards.ts";
+import { ofVolumes } from "../concerns.ts";
 import { type Finding, type HealthInput, notedAt } from "../health-input.ts";
 
 /** An operator may want a protection to end, so that is only a note, and only for this long. */
@@ -19,11 +20,12 @@ function movedNames(facts: HealthInput): Finding[] {
   const findings = Object.values(state.volumes).flatMap((earlier): Finding[] => {
     const volume = volumeNamed(state, earlier.formerName ?? "");
     const lacking = volume === undefined ? [] : leftBehind(state, earlier, volume);
-    if (lacking.length === 0) return [];
+    if (volume === undefined || lacking.length === 0) return [];
     const subject = `volume ${earlier.formerName}`;
     return [
       {
         code: "protection_moved",
+        concerns: ofVolumes([volume]),
         subject,
         what: `${subject} lacks what the earlier volume of this name, now ${earlier.name}, has: ${lacking.join(", ")}`,
         sinceMs: notedAt(facts, "protection_ended", subject),
@@ -50,6 +52,7 @@ function recentLosses({ state, events }: HealthInput): Finding[] {
     return [
       {
         code: "protection_ended",
+        concerns: ofVolumes([volume]),
         subject,
         what: `${subject} no longer has ${[...lacking].join(", ")}`,
         sinceMs: records.at(-1)!.wallMs,

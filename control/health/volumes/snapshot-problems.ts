@@ -23,7 +23,7 @@ function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord):
   const sinceMs = schedule.takenMs === 0 ? schedule.setMs : schedule.takenMs;
   const isLate = wallMs - sinceMs >= lateMs && isDue(schedule, wallMs - lateMs);
   if (volume === undefined || !isLate) return [];
-  return [lateSnapshot(volume.name, schedule.uuids.length, sinceMs)];
+  return [lateSnapshot(volume.name, schedule.uuids, sinceMs)];
 }
 
 /** One finding for each project. A volume has nothing to keep before its mirror's first copy. */
@@ -35,14 +35,19 @@ function lateInQueues({ state, wallMs }: HealthInput): Finding[] {
     )
     .filter(({ uuid, sinceMs }) => wallMs - sinceMs >= lateMs && !firstCopyObstacle(state, uuid));
   return [...Map.groupBy(late, ({ project }) => project).values()].map((volumes) =>
-    lateSnapshot(volumes[0]!.name, volumes.length, volumes[0]!.sinceMs),
+    lateSnapshot(
+      volumes[0]!.name,
+      volumes.map(({ uuid }) => uuid),
+      volumes[0]!.sinceMs,
+    ),
   );
 }
 
-function lateSnapshot(name: string, volumeCount: number, sinceMs: number): Finding {
-  const others = volumeCount > 1 ? " and those that are scheduled with it" : "";
+function lateSnapshot(name: string, uuids: readonly string[], sinceMs: number): Finding {
+  const others = uuids.length > 1 ? " and those that are scheduled with it" : "";
   return {
     code: "snapshot_late",
+    concerns: { volumes: uuids, schedules: uuids },
     subject: `volume ${name}`,
     what: `volume ${name}${others} had no scheduled snapshot`,
     sinceMs,
@@ -60,6 +65,7 @@ function shortJournals(facts: HealthInput): Finding[] {
     return [
       {
         code: "journals_regrowing",
+        concerns: { journals: Object.keys(facts.state.journals) },
         subject: "cluster",
         what: "journals lost their oldest recovery points when the bricks were nearly full",
         sinceMs,
@@ -71,6 +77,7 @@ function shortJournals(facts: HealthInput): Finding[] {
   return [
     {
       code: "journals_short",
+      concerns: { journals: Object.keys(facts.state.journals) },
       subject: "cluster",
       what: "journals reach less far back than they should, because the bricks are nearly full",
       sinceMs,

@@ -7,6 +7,7 @@ import type { BrickNode } from "../../../control/node/brick-node.ts";
 import type { Deliver, Message } from "../../../control/notify/message.ts";
 import { Notifier } from "../../../control/notify/sending/notifier.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { apiAt } from "../testing/sim-api.ts";
 import { untilProblems } from "../testing/status.ts";
 
 /** Which notifications a simulated cluster sends while bricks and leaders come and go. */
@@ -116,4 +117,14 @@ test("a receiver that keeps failing is a problem, which the others are told of",
   const seen = got.map(({ to, status }) => (to === "ops" ? status : to));
   assert.deepEqual(seen, ["alive", "resolved", "alive"]);
   await untilProblems(cluster, 1, []);
+
+  const deliver = async () => `it answered HTTP 404 (there is no ${url})`;
+  await apiAt(cluster.anyNode()!, { deliver })("POST /v1/receivers/{name}/test", { name: "ops" });
+  const failing = async () => {
+    const { items } = await cluster.api("GET /v1/receivers");
+    return items.flatMap(({ problems = [] }) => problems.map(({ what }) => what));
+  };
+  assert.deepEqual(await failing(), ["notifications to ops fail: it answered HTTP 404"]);
+  await cluster.api("POST /v1/receivers/{name}/test", { name: "ops" });
+  assert.deepEqual(await failing(), []);
 });
