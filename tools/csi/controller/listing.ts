@@ -75,8 +75,11 @@ function keyAfter({ maxEntries, startingToken }: ControllerRequest<"ListVolumes"
 }
 
 function entryOf(volume: Volume) {
-  const { condition } = volume;
-  const volumeCondition = { abnormal: condition !== "ok", message: conditionTexts[condition] };
+  const { condition, problems } = volume;
+  const critical = condition === "ok" && problems?.find(({ severity }) => severity === "critical");
+  const volumeCondition = critical
+    ? { abnormal: true, message: critical.what }
+    : { abnormal: condition !== "ok", message: conditionTexts[condition] };
   const status = { publishedNodeIds: publishedNodeIds(volume), volumeCondition };
   return { volume: csiVolumeOf(volume), status };
 }

@@ -18,7 +18,7 @@ import {
   reachedAddressSchema,
   UsageError,
 } from "../command-line/options.ts";
-import { table } from "../command-line/table.ts";
+import { resourceTable } from "../command-line/resource-table.ts";
 import { durationSchema } from "../command-line/time-options.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "./admin.ts";
 
@@ -113,7 +113,7 @@ async function sendTest(given: string, options: AdminOptions): Promise<void> {
   print(options, reply, () => `brick ${brick} has delivered a test message to ${name}`);
 }
 
-function receiversText(receivers: readonly Receiver[]): string {
+export function receiversText(receivers: readonly Receiver[]): string {
   if (receivers.length === 0) return "nobody is told of problems; `endisk notify add` changes that";
   const rows = receivers.map(({ name, kind, afterSeconds, messages, open, fault, mail }) => [
     name,
@@ -124,7 +124,6 @@ function receiversText(receivers: readonly Receiver[]): string {
     fault === undefined ? "no" : "yes",
     mail === undefined ? "(a secret URL)" : `${mail.to.join(" ")} via ${mail.server}`,
   ]);
-  const faults = receivers.flatMap(({ name, fault }) => (fault ? `\n${name}: ${fault}` : []));
   const heads = ["name", "kind", "after", "messages", "open", "failing", "to"];
-  return [table(heads, rows), ...faults].join("\n");
+  return resourceTable(heads, rows, receivers);
 }

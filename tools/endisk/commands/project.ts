@@ -18,7 +18,7 @@ import {
   UsageError,
   wholeNumberSchema,
 } from "../command-line/options.ts";
-import { table } from "../command-line/table.ts";
+import { resourceTable } from "../command-line/resource-table.ts";
 import { durationSchema } from "../command-line/time-options.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 import { type LimitOptions, limitsIn, withLimitOptions } from "./volumes/volume-limit.ts";
@@ -150,10 +150,10 @@ function ofQuota(used: number, most: number | undefined, text: (n: number) => st
   return `${text(used)} of ${text(most)}${used > most ? " (over)" : ""}`;
 }
 
-function projectsText(projects: readonly Project[]): string {
+export function projectsText(projects: readonly Project[]): string {
   if (projects.length === 0) return "no projects; `endisk project create` makes one";
   const rows = projects.map((project) => Object.values(columns).map((cell) => cell(project)));
-  return table(Object.keys(columns), rows);
+  return resourceTable(Object.keys(columns), rows, projects);
 }
 
 function oneText(project: Project): string {

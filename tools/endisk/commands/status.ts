@@ -14,8 +14,8 @@ import { isHealthy } from "../../../control/health/problems.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { healthText, timeText } from "../command-line/health-text.ts";
+import { markedTable, resourceTable } from "../command-line/resource-table.ts";
 import { showAgain } from "../command-line/screen-io.ts";
-import { table } from "../command-line/table.ts";
 import { workersText } from "../command-line/workers-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
 
@@ -73,20 +73,24 @@ export function statusText(status: Status, wallMs: number, all: boolean): string
     ...deletedLine(status.deletedVolumes),
     ...(all ? internalLines(status) : []),
     "",
-    bricksText(status.bricks, all),
+    // The problems are spelled out above.
+    bricksText(status.bricks, all, markedTable),
     ...(all ? ["", workersText(status.workers)] : []),
     "",
-    all ? volumesText(status.volumes) : largestVolumesText(status.volumes),
+    all ? volumesText(status.volumes, markedTable) : largestVolumesText(status.volumes),
   ].join("\n");
 }
 
 /** The volumes with the most data, in the given order. */
 function largestVolumesText(volumes: readonly Volume[]): string {
   const moreCount = volumes.length - volumesShownMax;
-  if (moreCount <= 0) return volumesText(volumes);
+  if (moreCount <= 0) return volumesText(volumes, markedTable);
   const bySize = volumes.toSorted((a, b) => b.usedBytes - a.usedBytes);
   const largest = new Set(bySize.slice(0, volumesShownMax));
-  const shown = volumesText(volumes.filter((volume) => largest.has(volume)));
+  const shown = volumesText(
+    volumes.filter((volume) => largest.has(volume)),
+    markedTable,
+  );
   return `${shown}\nand ${counted(moreCount, "more volume")}, see \`endisk volume list\``;
 }
 
@@ -175,7 +179,7 @@ export function levelText({ level, bricks }: Pick<Status, "level" | "bricks">): 
 }
 
 /** Formats the table of bricks. `all` adds internal details. */
-export function bricksText(bricks: readonly Brick[], all = false): string {
+export function bricksText(bricks: readonly Brick[], all = false, tableOf = resourceTable): string {
   const raft = (brick: Brick) => (brick.leader ? "leader" : brick.voter ? "voter" : "learner");
   const build = ({ build: name, level }: Brick) =>
     name === undefined ? "-" : `${name}, level ${level}`;
@@ -196,7 +200,7 @@ export function bricksText(bricks: readonly Brick[], all = false): string {
   const heads = ["brick", "status", "used", "capacity", "memory", "class", "serves"];
   if (all) heads.push("raft", "build");
   heads.push("machine", "domain", "portal", "api");
-  return table(heads, rows);
+  return tableOf(heads, rows, bricks);
 }
 
 function memoryText({ memoryBytes, memoryBytesMax }: Brick): string {
@@ -213,7 +217,7 @@ function statusWord({ status, full, spare, witness, rebalancing, condition }: Br
   return rebalancing ? `${status}, rebalancing` : status;
 }
 
-export function volumesText(volumes: readonly Volume[]): string {
+export function volumesText(volumes: readonly Volume[], tableOf = resourceTable): string {
   if (volumes.length === 0) return "no volumes";
   // Show the column of pinned copies only if there are any: the table is wide already.
   const hasPins = volumes.some(({ pin }) => pin !== undefined);
@@ -242,7 +246,7 @@ export function volumesText(volumes: readonly Volume[]): string {
   if (hasProjects) heads.splice(1, 0, "project");
   if (hasClaims) heads.splice(1, 0, "claim");
   if (hasMirrors) heads.push("mirror");
-  return table([...heads, "encrypted", "attached", "access", "target"], rows);
+  return tableOf([...heads, "encrypted", "attached", "access", "target"], rows, volumes);
 }
 
 function codeWord({ code, compress }: Volume): string {

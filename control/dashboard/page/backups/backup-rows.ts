@@ -1,5 +1,6 @@
 import type { BackupSchedule, BackupStatus } from "../../../api/resources/backup-resources.ts";
-import { counted, firstOf } from "../text/words.ts";
+import { seriousProblems } from "../parts/problems.ts";
+import { counted, firstOf, sentence } from "../text/words.ts";
 
 /** Computes the backup state of each volume, and a headline for all of them. */
 
@@ -54,12 +55,12 @@ function isOld(
 const namesMax = 4;
 
 export interface Headline {
-  readonly tone: "good" | "plain" | "warning";
+  readonly tone: "good" | "plain" | "warning" | "critical";
   readonly title: string;
   readonly text: string;
 }
 
-/** Reports the worst state: stalled, then overdue, then never backed up. */
+/** Reports the worst state: stalled, then overdue, then any other problem, then never backed up. */
 export function backupHeadline(rows: readonly BackupRow[]): Headline {
   const namesOf = (some: readonly BackupRow[]) => [...new Set(some.map(({ volume }) => volume))];
   const stuck = rows.filter(({ backupStatus }) => backupStatus?.fault !== undefined);
@@ -78,6 +79,14 @@ export function backupHeadline(rows: readonly BackupRow[]): Headline {
   if (old.length > 0) {
     const title = `The last backup of ${counted(old.length, "volume")} is old`;
     return { tone: "warning", title, text: `${firstOf(old, namesMax)}.` };
+  }
+  const troubled = rows.filter(
+    ({ backupStatus }) => seriousProblems(backupStatus ?? {}).length > 0,
+  );
+  if (troubled.length > 0) {
+    const { severity, what } = seriousProblems(troubled[0]!.backupStatus!)[0]!;
+    const title = `The backups of ${counted(namesOf(troubled).length, "volume")} have a problem`;
+    return { tone: severity, title, text: sentence(what) };
   }
   if (never.length > 0) {
     const title = `${counted(never.length, "volume")} ${never.length === 1 ? "has" : "have"} no backup`;

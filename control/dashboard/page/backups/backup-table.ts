@@ -4,6 +4,7 @@ import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
 import { tag, withCode } from "../parts/notice.ts";
+import { problemMark } from "../parts/problems.ts";
 import { dateTimeText, spanText } from "../text/date-time.ts";
 import { partText } from "../text/size.ts";
 import { sentence } from "../text/words.ts";
@@ -56,14 +57,16 @@ function lastGood({ backupStatus, isOld }: BackupRow, now: Date) {
   return isOld ? tag("warning", text, "warning") : text;
 }
 
-function activity({ run, queued, fault }: BackupStatus) {
+function activity(backupStatus: BackupStatus) {
+  const { run, queued, fault } = backupStatus;
   if (fault !== undefined) {
     return html`${tag("warning", "Stalled", "warning")}<small>${withCode(sentence(fault))}</small>`;
   }
-  if (run === undefined) return queued ? "Queued" : "–";
+  const mark = problemMark(backupStatus);
+  if (run === undefined) return queued ? ["Queued", mark] : (mark ?? "–");
   const { doneBytes = 0, totalBytes, leftSeconds } = run;
-  if (totalBytes === undefined) return "Scanning for changes";
+  if (totalBytes === undefined) return ["Scanning for changes", mark];
   return html`${partText(doneBytes, totalBytes)}
     ${leftSeconds !== undefined && html`<small>about ${spanText(leftSeconds)} left</small>`}
-    ${gauge(doneBytes, totalBytes)}`;
+    ${gauge(doneBytes, totalBytes)}${mark}`;
 }

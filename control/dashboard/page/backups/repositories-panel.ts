@@ -3,6 +3,7 @@ import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
 import { tag } from "../parts/notice.ts";
+import { problemMark } from "../parts/problems.ts";
 import { megabytes } from "../text/size.ts";
 
 export type RepositoryVerb = "confirm" | "restore" | "test" | "forget";
@@ -37,7 +38,7 @@ export function repositoriesPanel(
           !confirmed &&
           isAdmin &&
           html`<button class="button small" onClick=${() => ask!("confirm", repository)}>Confirm key</button>`
-        }</span></td>
+        }</span>${problemMark(repository)}</td>
       <td>${ask !== null && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td>
     </tr>`;
   };

@@ -9,6 +9,7 @@ import { volumePath } from "../frame/places.ts";
 import { Confirm, Dialog } from "../parts/dialog.ts";
 import { whenLoaded } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
+import { hasProblem, problemMark } from "../parts/problems.ts";
 import { exactText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
 import { type ColdData, ColdDataChoice } from "../volumes/cold-data.ts";
@@ -39,10 +40,18 @@ interface ChooseProps {
   readonly onClose: () => void;
 }
 
+const isDamaged = (backup: Backup) => hasProblem(backup, "backups_damaged");
+
+/** The volume's newest backup that is not damaged, if it has one. */
+function newestOf(backups: readonly Backup[], name: string): Backup {
+  const own = backups.filter(({ volume }) => volume === name);
+  return own.find((backup) => !isDamaged(backup)) ?? own[0]!;
+}
+
 /** A restore creates a new volume, so existing volumes are not affected. */
 function Choose({ repository, backups, onClose }: ChooseProps) {
   const { live, now, go, say } = usePage();
-  const [chosen, choose] = useState(backups[0]!);
+  const [chosen, choose] = useState(newestOf(backups, backups[0]!.volume));
   const [name, setName] = useState<string | null>(null);
   const [isOwned, setOwned] = useState(true);
   const [form, setForm] = useState<ColdData | null>(null);
@@ -62,8 +71,7 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
     go(volumePath(as));
   };
   const own = backups.filter(({ volume }) => volume === chosen.volume);
-  const onVolume = (event: Event) =>
-    choose(backups.find(({ volume }) => volume === typed(event)) ?? chosen);
+  const onVolume = (event: Event) => choose(newestOf(backups, typed(event)));
   return html`<${Confirm} title=${`Restore from ${repository}`} verb="Restore" isDanger=${false}
     act=${act} onDone=${onDone} onClose=${onClose}>
     <div class="two">
@@ -75,9 +83,10 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
           onChange=${(event: Event) => choose(own[Number(typed(event))]!)}>
           ${own.map(
             (backup, at) =>
-              html`<option value=${at} selected=${backup === chosen}>${exactText(new Date(backup.takenAt), now)}</option>`,
+              html`<option value=${at} selected=${backup === chosen}>${exactText(new Date(backup.takenAt), now)}${isDamaged(backup) && ", may be damaged"}</option>`,
           )}</select></div>
     </div>
+    ${problemMark(chosen)}
     <div><label for=${`${id}-name`}>Name of the new volume</label>
       <input id=${`${id}-name`} class="field" autocomplete="off" spellcheck=${false} required value=${as}
         onInput=${(event: Event) => setName(typed(event))} />

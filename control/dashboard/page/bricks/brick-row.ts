@@ -2,6 +2,7 @@ import type { Brick, Job, Volume } from "../../../api/resources/cluster-resource
 import { html } from "../parts/html.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
 import { tag } from "../parts/notice.ts";
+import { problemMark } from "../parts/problems.ts";
 import { spanText } from "../text/date-time.ts";
 import { partText } from "../text/size.ts";
 import { firstOf, sentence } from "../text/words.ts";
@@ -30,7 +31,7 @@ export function brickRow(
     <th scope="row">Brick ${number}
       <small>${place.join(", ")}</small></th>
     <td>${brickWall(brick)}
-      <small class="ends"><span>${brickSpaceText(brick)}</span>${leftText(job)}</small></td>
+      <small class="ends"><span>${brickSpaceText(brick)}</span>${leftText(job)}</small>${problemMark(brick)}</td>
     <td>${tag(tone, word, picture)}${brick.bypassed && html`<small class="ends">Bypassed</small>`}</td>
     <td>${served.length === 0 ? "–" : firstOf(served, namesMax)}</td>
     <td>${memory}</td>

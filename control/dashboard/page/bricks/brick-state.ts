@@ -1,8 +1,10 @@
 import type { Brick, Volume } from "../../../api/resources/cluster-resources.ts";
 import type { IconName } from "../parts/icon.ts";
 import type { Tone } from "../parts/notice.ts";
+import { hasProblem, seriousProblems } from "../parts/problems.ts";
 import { wall } from "../parts/wall.ts";
 import { partText, percent, sizeText } from "../text/size.ts";
+import { capital } from "../text/words.ts";
 
 /** A brick's state as a label with an icon. */
 export interface BrickState {
@@ -31,12 +33,16 @@ export function stateOf(brick: Brick): BrickState {
   if (brick.status === "removed") return unusual("Removed", "plain", "away");
   if (brick.condition) return unusual(conditionWords[brick.condition], "warning", "warning");
   if (!brick.reachable || brick.status === "down") return unusual("Down", "warning", "warning");
+  if (hasProblem(brick, "brick_silent")) return unusual("No answer", "warning", "warning");
+  if (hasProblem(brick, "no_leader")) return unusual("No quorum", "critical", "warning");
   if (brick.status === "joining") return unusual("Joining", "plain", "fill");
   if (brick.status === "draining") {
     // The drain job ends when the brick's last data has moved.
     return unusual(brick.job === undefined ? "Drained" : "Draining", "plain", "empty");
   }
   if (brick.full) return unusual("Full", "warning", "warning");
+  const [worst] = seriousProblems(brick);
+  if (worst) return unusual(capital(worst.severity), worst.severity, "warning");
   if (brick.witness) return { word: "Witness", tone: "good", picture: "check", isUsual: true };
   if (brick.spare) return unusual("Spare", "plain", "away");
   if (brick.rebalancing) return unusual("Rebalancing", "plain", "fill");

@@ -1,10 +1,13 @@
 import { useState } from "preact/hooks";
 import type { Live, Session } from "../../../api/resources/cluster-resources.ts";
+import { useLoadFault } from "../cluster/load-faults.ts";
 import { Dialog } from "../parts/dialog.ts";
 import { logo } from "../parts/empty.ts";
 import { type Children, html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
+import { withCode } from "../parts/notice.ts";
+import { sentence } from "../text/words.ts";
 import { ChangePassword } from "./change-password.ts";
 import { Jump } from "./jump.ts";
 import { isOpenTo, type NavigationItem, navigation, type Place } from "./places.ts";
@@ -66,7 +69,7 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
         <button class="button quiet picture" aria-label="Jump to" onClick=${onJump}>${icon("search")}</button>
         ${menu}
       </header>
-      <main id="main" tabindex="-1">${children}</main>
+      <main id="main" tabindex="-1"><${UnknownBanner} />${children}</main>
       <nav class="tabs" aria-label="Main">
         ${links.map(
           (item) => html`<a href=${item.path} aria-current=${isCurrent(item, place)}>
@@ -78,6 +81,17 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
     ${shown === "password" && html`<${ChangePassword} user=${user} onDone=${onPassword} onClose=${close} />`}
     ${shown === "help" && html`<${ShortcutHelp} onClose=${close} />`}`;
 }
+
+function UnknownBanner() {
+  const fault = useLoadFault();
+  if (fault === null) return null;
+  return html`<div class="banner unknown" role="alert"><div>${icon("warning")}
+    <span><b>A part of this page could not be loaded, and is unknown or out of date.</b>
+      ${" "}${withCode(sentence(firstSentence(fault.message)))}</span></div></div>`;
+}
+
+/** Without a quorum, the message goes on with all that might help. The overview has that. */
+const firstSentence = (text: string) => text.split(". ")[0]!;
 
 const isCurrent = ({ places }: NavigationItem, { at }: Place) =>
   places.includes(at) ? "page" : undefined;

@@ -8,6 +8,7 @@ import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
 import { tag, withCode } from "../parts/notice.ts";
+import { problemMark } from "../parts/problems.ts";
 import { spanText } from "../text/date-time.ts";
 import { megabytes, partText } from "../text/size.ts";
 import { capital, firstOf, sentence } from "../text/words.ts";
@@ -81,16 +82,22 @@ function mirrorTable(mirrors: readonly Mirror[], ask: ((asked: Asked) => void) |
     <tbody>${mirrors.map(row)}</tbody></table></section>`;
 }
 
-function stateCell({ state, fault, resync, protected: isProtected }: Mirror) {
+function stateCell(mirror: Mirror) {
+  const { state, fault, resync, protected: isProtected } = mirror;
+  const mark = problemMark(mirror);
   const { doneBytes = 0, totalBytes, leftSeconds } = resync ?? {};
   const left = leftSeconds === undefined ? "" : `, about ${spanText(leftSeconds)} left`;
   const shown =
     state === "ok"
-      ? tag("good", isProtected ? "Protected" : "OK", "check")
+      ? tag(
+          mark === null ? "good" : "plain",
+          isProtected ? "Protected" : mark === null ? "OK" : "Running",
+          mark === null ? "check" : undefined,
+        )
       : state === "resyncing" || state === "first copy"
         ? tag("plain", capital(state))
         : tag(state === "split brain" ? "critical" : "warning", capital(state), "warning");
-  return html`${shown}${fault !== undefined && html`<small>${withCode(sentence(fault))}</small>`}
+  return html`${shown}${fault === undefined ? mark : html`<small>${withCode(sentence(fault))}</small>`}
     ${totalBytes && html`<small>${partText(doneBytes, totalBytes)}${left}</small>${gauge(doneBytes, totalBytes)}`}`;
 }
 

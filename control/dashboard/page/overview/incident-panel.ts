@@ -9,9 +9,12 @@ import { megabytes, partText } from "../text/size.ts";
 import { capital, sentence } from "../text/words.ts";
 import type { Incident } from "./incidents.ts";
 
-/** Shows one incident. A resolved one (`isOver`) keeps its last content, in neutral colours. */
+const resolved = { advice: "nothing", doing: "nothing more: the problem is over" };
+
+/** Shows one incident. A resolved one (`isOver`) keeps its story, but not its advice. */
 export function incidentPanel({ problem, job, events }: Incident, now: Date, isOver: boolean) {
-  const { severity, subject, what, since, advice, doing, effects } = problem;
+  const { severity, subject, what, since, effects } = problem;
+  const { advice, doing } = isOver ? resolved : problem;
   const path = subjectPath(subject);
   const begun = since === undefined ? "" : `Since ${sinceText(new Date(since), now)}`;
   return html`<section class=${`panel incident ${isOver ? "over" : severity}`} aria-label=${sentence(what)}>

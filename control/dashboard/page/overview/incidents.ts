@@ -15,9 +15,7 @@ export function incidentsOf({ health, jobs, events }: Overview): Incident[] {
   // A repair job that is not for a specific brick is shown with the most severe problem.
   const generalRepair = jobs.find(({ kind, brick }) => kind === "repair" && brick === undefined);
   return serious.map((problem, at) => {
-    const concerned = events.filter(
-      ({ subject, at: when = "" }) => subject === problem.subject && when >= (problem.since ?? ""),
-    );
+    const concerned = events.filter((event) => isPartOf(problem, event));
     const own = jobs.find(({ brick }) => problem.subject === `brick ${brick}`);
     return {
       problem,
@@ -25,4 +23,14 @@ export function incidentsOf({ health, jobs, events }: Overview): Incident[] {
       events: concerned.slice(0, eventsMax).reverse(),
     };
   });
+}
+
+/**
+ * All that has happened to a brick since its problem began belongs to the story. The cluster and a
+ * volume have many events of their own, so only those that are named like the problem count there.
+ */
+function isPartOf({ code, subject, since, effects }: Problem, event: Event): boolean {
+  if (since === undefined || event.subject !== subject || (event.at ?? "") < since) return false;
+  const codes = [code, ...effects.map((effect) => effect.code)];
+  return subject.startsWith("brick ") || codes.includes(event.kind);
 }

@@ -77,14 +77,15 @@ function brickCards(bricks: readonly Brick[], volumes: readonly Volume[], isAdmi
 
 function card(brick: Brick, volumes: readonly Volume[]) {
   const { number } = brick;
-  const { word, isUsual } = stateOf(brick);
+  const { word, tone, isUsual } = stateOf(brick);
+  const isTroubled = tone === "warning" || tone === "critical";
   const served = servedNames(brick, volumes);
   const doing = served.length === 0 ? "Serves no volume now" : `Serves ${firstOf(served, 3)}`;
   return html`<a href=${`/bricks#brick-${number}`}>
     <span><b>Brick ${number}</b>${brick.machine !== undefined && html`<small>on ${brick.machine}</small>`}
       <small>${brickSpaceText(brick)}</small></span>
     ${brickWall(brick)}
-    <small>${isUsual ? doing : word}</small></a>`;
+    <small class=${isTroubled ? `problem ${tone}` : ""}>${isUsual ? doing : word}</small></a>`;
 }
 
 const signs = {

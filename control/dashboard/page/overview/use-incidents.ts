@@ -35,5 +35,8 @@ export function useIncidents(overview: Overview): ShownIncidents {
 }
 
 function latest(incident: Incident, now: readonly Incident[]): Incident {
-  return now.find(({ problem }) => problem.code === incident.problem.code) ?? incident;
+  const { code, subject } = incident.problem;
+  return (
+    now.find(({ problem }) => problem.code === code && problem.subject === subject) ?? incident
+  );
 }

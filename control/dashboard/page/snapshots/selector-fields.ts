@@ -3,10 +3,13 @@ import type { Schedule } from "../../../api/resources/snapshot-resources.ts";
 import { usePage } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
-import { capital, counted } from "../text/words.ts";
+import { problemMark } from "../parts/problems.ts";
+import { capital, counted, firstOf } from "../text/words.ts";
 import { type Keep, keepPeriods, type Selector } from "./keep-rules.ts";
 
 /** What the schedules of snapshots and of backups share: selectors, and retention. */
+
+const namesMax = 4;
 
 const conditions = [
   ["project", "of project"],
@@ -54,20 +57,21 @@ export function keepFields(keep: Keep, onChange: (keep: Keep) => void) {
   )}</div>`;
 }
 
-/** Lists the schedules that have a selector, if there are any. `onChange` is null for a viewer. */
+/** Lists the schedules, if there are any. `onChange` is null for a viewer. */
 export function selectorPanel<Row extends Schedule>(
   title: string,
   schedules: readonly Row[],
   describe: (schedule: Row) => string,
   onChange: ((schedule: Row) => void) | null,
 ) {
-  const rows = schedules.flatMap((schedule) => {
-    if (schedule.selector === undefined) return [];
-    const text = selectorText(schedule.selector);
+  const rows = schedules.map((schedule) => {
+    const { selector, volumes } = schedule;
+    const text = selector ? selectorText(selector) : firstOf(volumes, namesMax);
+    const label = `More for ${selector ? "" : "the schedule of "}${text}`;
     const items = [{ text: "Change schedule", act: () => onChange!(schedule) }];
-    const change = html`<${Menu} isSmall label=${`More for ${text}`} items=${items} />`;
-    return html`<tr><th scope="row">${text}<small>${counted(schedule.volumes.length, "volume")} now</small></th>
-      <td>${describe(schedule)}</td><td>${onChange !== null && change}</td></tr>`;
+    const change = html`<${Menu} isSmall label=${label} items=${items} />`;
+    return html`<tr><th scope="row">${text}${selector && html`<small>${counted(volumes.length, "volume")} now</small>`}</th>
+      <td>${describe(schedule)}${problemMark(schedule)}</td><td>${onChange !== null && change}</td></tr>`;
   });
   if (rows.length === 0) return null;
   return html`<section class="panel"><header><h2>${title}</h2></header>

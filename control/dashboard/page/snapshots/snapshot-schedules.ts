@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { Schedule } from "../../../api/resources/snapshot-resources.ts";
 import { api } from "../cluster/api.ts";
-import { useList } from "../cluster/list.ts";
+import { useList, versionOf } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -13,10 +13,12 @@ import { keepFields, SelectorFields, selectorPanel, selectorText } from "./selec
 export function SnapshotSchedules() {
   const { live, mayChange } = usePage();
   const [asked, ask] = useState<Schedule | "new" | null>(null);
-  const schedules = useList("GET /v1/schedules", {}, `${live.overview.events[0]?.sequence}`);
+  const schedules = useList("GET /v1/schedules", {}, versionOf(live));
   if (schedules?.ok !== true) return null;
+  // A schedule that names its volumes is on their pages.
+  const selecting = schedules.value.filter(({ selector }) => selector !== undefined);
   const describe = ({ keep }: Schedule) => keepText(keep);
-  return html`${selectorPanel("Snapshot schedules", schedules.value, describe, mayChange ? ask : null)}
+  return html`${selectorPanel("Snapshot schedules", selecting, describe, mayChange ? ask : null)}
     ${mayChange && html`<p><button class="button small" onClick=${() => ask("new")}>Schedule snapshots</button></p>`}
     ${asked !== null && html`<${Edit} schedule=${asked === "new" ? null : asked} planned=${schedules.value} onClose=${() => ask(null)} />`}`;
 }

@@ -2,6 +2,7 @@ import type { Snapshot } from "../../../api/resources/snapshot-resources.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
+import { problemMark } from "../parts/problems.ts";
 import { dateTimeText, dayText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
 import type { PastVerb } from "./past-question.ts";
@@ -32,7 +33,7 @@ export function snapshotTable(
       <td>${dateTimeText(new Date(takenAt), now)}</td>
       <th scope="row" class=${scheduled ? "plain" : ""}>${scheduled ? "Scheduled" : name}${isLocked && icon("lock")}
         ${isLocked && html`<small>Locked until ${dayText(new Date(lockedUntil), now)}</small>`}
-        ${volumes.length > 1 && html`<small>With ${volumes.length - 1} more</small>`}</th>
+        ${volumes.length > 1 && html`<small>With ${volumes.length - 1} more</small>`}${problemMark(snapshot)}</th>
       <td>${onlyBytes === undefined ? "–" : sizeText(onlyBytes)}</td>
       <td>${ask && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td>
     </tr>`;

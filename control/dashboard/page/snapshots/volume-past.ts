@@ -1,11 +1,12 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { useList } from "../cluster/list.ts";
+import { useList, versionOf } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { loadingRows } from "../parts/empty.ts";
 import { type Children, html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { refusalNotice } from "../parts/notice.ts";
+import { problemMark } from "../parts/problems.ts";
 import { ChangeRules } from "./change-rules.ts";
 import { keepText, pastText } from "./keep-rules.ts";
 import {
@@ -52,7 +53,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   const { name } = volume;
   // Also refetch every minute, because scheduled snapshots and journal updates log no event.
   const minute = Math.floor(now.getTime() / 60_000);
-  const version = `${live.overview.events[0]?.sequence} ${changes} ${minute}`;
+  const version = `${versionOf(live)} ${changes} ${minute}`;
   const snapshots = useList("GET /v1/snapshots", { volume: name }, version);
   const schedules = useList("GET /v1/schedules", {}, version);
   const journals = useList("GET /v1/journals", {}, version);
@@ -69,6 +70,8 @@ export function VolumePast({ volume, children }: VolumePastProps) {
     setChanges(changes + 1);
   };
   const onAsk = (verb: PastVerb, recoveryPoint: RecoveryPoint) => ask({ verb, recoveryPoint });
+  const areRulesKnown = schedules.ok && journals.ok;
+  const rules = `${selected.join("")}${selected.length > 0 ? "This volume alone: " : ""}${pastText(schedule, journal)}.`;
   const list = snapshots.ok ? snapshots.value : [];
   return html`
     <${RecoveryTimeline} volume=${volume} past=${{ snapshots: list, journal }} ask=${onAsk} />
@@ -76,10 +79,11 @@ export function VolumePast({ volume, children }: VolumePastProps) {
       <header><h2>Snapshots</h2>
         ${
           mayChange &&
-          html`<span class="actions"><button class="button small" onClick=${() => ask("rules")}>Retention</button>
+          html`<span class="actions"><button class="button small" disabled=${!areRulesKnown} onClick=${() => ask("rules")}>Retention</button>
             <button class="button small" onClick=${() => ask("snapshot")}>${icon("camera")}Take snapshot</button></span>`
         }</header>
-      <p class="soft pad">${selected}${selected.length > 0 && "This volume alone: "}${pastText(schedule, journal)}.</p>
+      <p class="soft pad">${areRulesKnown ? rules : "Its schedule and its journal are unknown: they could not be loaded."}
+        ${journal && problemMark(journal)}</p>
       ${!snapshots.ok && html`<div class="pad">${refusalNotice(snapshots.fault)}</div>`}
       ${list.length > 0 && snapshotTable(list.slice(0, rows), now, mayChange ? onAsk : null)}
       ${

@@ -8,7 +8,7 @@ import { useTitle } from "../frame/title.ts";
 import { hostTitle } from "../hosts/host-name.ts";
 import { systemChoice } from "../hosts/new-host.ts";
 import { CodeBlock } from "../parts/code-block.ts";
-import { loadingRows } from "../parts/empty.ts";
+import { whenLoaded } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { notice } from "../parts/notice.ts";
@@ -34,7 +34,7 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
   if (found.volume === null) return found.instead;
   const { volume } = found;
   // The commands depend on the host's CHAP credentials, so wait for the hosts.
-  if (hosts === null && newHost === undefined) return loadingRows();
+  if (!hosts?.ok && newHost === undefined) return whenLoaded(hosts, () => null);
   const known = hosts?.ok ? hosts.value : [];
   const allowed = known.find((host) => volume.allowed.some((entry) => entry.host === host.name));
   const hasOwnSecret = allowed?.volumes.some((grant) => grant.name === name && grant.ownSecret);

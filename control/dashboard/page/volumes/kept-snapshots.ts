@@ -1,10 +1,11 @@
 import { useState } from "preact/hooks";
 import type { Snapshot } from "../../../api/resources/snapshot-resources.ts";
-import { useList } from "../cluster/list.ts";
+import { useList, versionOf } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { pendingPanel } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
+import { problemMark } from "../parts/problems.ts";
 import { CloneVolume, DeleteSnapshot } from "../snapshots/past-question.ts";
 import { dateTimeText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
@@ -22,7 +23,7 @@ export function KeptSnapshots() {
   const [changes, setChanges] = useState(0);
   const [rows, setRows] = useState(rowsAtOnce);
   const [asked, ask] = useState<(Kept & { question: unknown }) | null>(null);
-  const version = `${live.overview.events[0]?.sequence} ${changes}`;
+  const version = `${versionOf(live)} ${changes}`;
   const answer = useList("GET /v1/snapshots", { kept: true }, version);
   if (answer === null) return pendingPanel();
   const all = (answer.ok ? answer.value : []).flatMap((snapshot) =>
@@ -40,7 +41,7 @@ export function KeptSnapshots() {
       { text: "Delete", isDanger: true, act: () => ask({ ...kept, question: DeleteSnapshot }) },
     ];
     return html`<tr key=${`${id} ${kept.volume.uuid}`}>
-      <th scope="row">${name}<small>Of ${kept.volume.name}</small></th>
+      <th scope="row">${name}<small>Of ${kept.volume.name}</small>${problemMark(kept.snapshot)}</th>
       <td>${onlyBytes === undefined ? "–" : sizeText(onlyBytes)}</td>
       <td>${sizeText(kept.volume.sizeBytes)}</td>
       <td>${dateTimeText(new Date(takenAt), now)}</td>

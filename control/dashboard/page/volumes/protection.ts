@@ -1,3 +1,5 @@
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
+import { hasProblem } from "../parts/problems.ts";
 import { counted } from "../text/words.ts";
 
 /**
@@ -11,4 +13,14 @@ export function protectionOf(copies: number, failuresMax: number): string {
   const fail = served === 1 ? "fails" : "fail";
   const text = served === 0 ? "no brick fails" : `any ${counted(served, "brick")} ${fail}`;
   return lost > served ? `${text}; its data survives the loss of ${lost}` : text;
+}
+
+/** Problems that leave all copies in place, although one more failure may stop the volume. */
+const thinCodes = ["no_leader", "quorum_thin", "shards_degraded"];
+
+/** The same for a volume as it is now. It promises nothing while copies or votes are short. */
+export function protectionNow(volume: Volume, failuresMax: number): string {
+  const isWhole = volume.condition === "ok" || volume.condition === "out_of_space";
+  const isSure = isWhole && !thinCodes.some((code) => hasProblem(volume, code));
+  return isSure ? protectionOf(volume.copiesMade, failuresMax) : "its problems are solved first";
 }

@@ -9,19 +9,20 @@ import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
 import { notice, tag, withCode } from "../parts/notice.ts";
+import { problemNotices, seriousProblems } from "../parts/problems.ts";
 import { bigNumber, trafficLines } from "../parts/traffic.ts";
 import { CloneVolume } from "../snapshots/past-question.ts";
 import { VolumePast } from "../snapshots/volume-past.ts";
 import { spanText } from "../text/date-time.ts";
 import { partText, sizeText } from "../text/size.ts";
-import { counted, printable, sentence } from "../text/words.ts";
+import { capital, counted, printable, sentence } from "../text/words.ts";
 import { codingFacts } from "./cold-data.ts";
 import { DeleteVolume } from "./delete-volume.ts";
 import { LimitVolume, limitWords } from "./limit-volume.ts";
 import { MoveVolume } from "./move-volume.ts";
 import { PinVolume, pinWords } from "./pin-volume.ts";
 import { ProtectVolume } from "./protect-volume.ts";
-import { protectionOf } from "./protection.ts";
+import { protectionNow } from "./protection.ts";
 import { RenameVolume } from "./rename-volume.ts";
 import { ResizeVolume } from "./resize-volume.ts";
 import { RestoreDamage } from "./restore-damage.ts";
@@ -65,6 +66,7 @@ export function VolumePage({ name }: { name: string }) {
         ${mayChange && html`<${Menu} label=${`More for ${name}`} items=${items} />`}
       </div>
     </header>
+    ${problemNotices(volume)}
     ${restoring(restore)}
     ${restore?.damage && html`<${RestoreDamage} volume=${name} damage=${restore.damage} />`}
     <${VolumeTraffic} volume=${volume} />
@@ -83,10 +85,20 @@ export function VolumePage({ name }: { name: string }) {
   </div>`;
 }
 
+const conditionWords: Partial<Record<Volume["condition"], string>> = {
+  data_lost: "Data lost",
+  unavailable: "Unavailable",
+  out_of_space: "Out of space",
+  under_replicated: "Under-replicated",
+};
+
 function tagsOf(volume: Volume) {
   const { connected, copies, copiesMade, code, compress, encrypted, readOnly, mirror } = volume;
   const hosts = new Set(connected.map(({ host }) => host)).size;
+  const [worst] = seriousProblems(volume);
   return [
+    worst &&
+      tag(worst.severity, conditionWords[volume.condition] ?? capital(worst.severity), "warning"),
     hosts > 0
       ? tag("good", `${counted(hosts, "host")} connected`, "check")
       : tag("plain", "Not in use"),
@@ -114,14 +126,14 @@ function restoring(job: Job | undefined) {
 }
 
 function about(volume: Volume, failuresMax: number) {
-  const { usedBytes, usedKnown, sizeBytes, freeBytes, copiesMade, servedBy, target } = volume;
+  const { usedBytes, usedKnown, sizeBytes, freeBytes, servedBy, target } = volume;
   const facts = [
     ...(volume.project === undefined ? [] : [["Project", volume.project]]),
     ...(volume.claim === undefined ? [] : [["Kubernetes claim", volume.claim]]),
     ...(volume.guest === undefined ? [] : [["Proxmox guest", volume.guest]]),
     ["Written", usedKnown ? partText(usedBytes, sizeBytes) : "Being counted"],
     ...(usedKnown ? [["Free space for", `${sizeText(freeBytes)} more`]] : []),
-    ["Keeps running if", protectionOf(copiesMade, failuresMax)],
+    ["Keeps running if", protectionNow(volume, failuresMax)],
     ...codingFacts(volume),
     ...(volume.pin === undefined ? [] : [["Pinned copy", pinWords(volume.pin)]]),
     ...(volume.limits === undefined ? [] : [["Limits", limitWords(volume.limits)]]),

@@ -4,6 +4,7 @@ import { volumePath } from "../frame/places.ts";
 import { gauge } from "../parts/gauge.ts";
 import { type Children, html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
+import { problemMark } from "../parts/problems.ts";
 import { megabytes, milliseconds, partText } from "../text/size.ts";
 import { counted } from "../text/words.ts";
 
@@ -47,7 +48,7 @@ function row(volume: Volume) {
     <th scope="row"><a href=${volumePath(name)}>${name}</a>${encrypted && icon("lock")}
       ${claim !== undefined && html`<small class="claim">${claim}</small>`}
       ${guest !== undefined && html`<small class="claim">Guest ${guest}</small>`}
-      <small>${hosts === 0 ? "No host" : counted(hosts, "host")}</small></th>
+      ${problemMark(volume) ?? html`<small>${hosts === 0 ? "No host" : counted(hosts, "host")}</small>`}</th>
     <td>${usedKnown ? html`${partText(usedBytes, sizeBytes)}${gauge(usedBytes, sizeBytes)}` : "Being counted"}</td>
     ${rate(traffic.readBytesPerSecond)}${rate(traffic.writeBytesPerSecond)}
     <td class=${traffic.responseMs === undefined ? "idle" : ""}>${milliseconds(traffic.responseMs)}</td>

@@ -24,7 +24,7 @@ export function VolumesPage() {
   const written = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
   const create = html`<a class="button main" href="/create-volume">${icon("plus")}Create volume</a>`;
   // Rows keep their order while their numbers change, until the user sorts again.
-  const names = useMemo(() => sortedNames(all, order), [order, all.length]);
+  const names = useMemo(() => sortedNames(all, order), [order, Object.keys(live.volumes).join()]);
   const text = wanted.trim().toLowerCase();
   const found = names
     .flatMap((name) => live.volumes[name] ?? [])

@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import type { Certificate } from "../../../../control/api/resources/cluster-resources.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { UsageError } from "../../command-line/options.ts";
+import { resourceText } from "../../command-line/resource-table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts";
 
 type SetOptions = AdminOptions & { chain?: string; key?: string };
@@ -46,16 +47,13 @@ function textOf(option: string, file: string | undefined): string {
   return readFileSync(file, "utf8");
 }
 
-export function certificateText({
-  names,
-  validUntil,
-  fingerprint,
-  selfSigned,
-}: Certificate): string {
-  return [
+export function certificateText(certificate: Certificate): string {
+  const { names, validUntil, fingerprint, selfSigned } = certificate;
+  const lines = [
     `names        ${names.join(", ")}`,
     `valid until  ${timeText(validUntil)}`,
     `signed by    ${selfSigned ? "its own key: browsers warn of it" : "an authority"}`,
     `SHA-256      ${fingerprint}`,
-  ].join("\n");
+  ];
+  return resourceText(lines.join("\n"), certificate);
 }

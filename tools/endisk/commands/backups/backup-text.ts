@@ -11,7 +11,7 @@ import type {
   MissingBackup,
 } from "../../../../control/api/resources/backup-resources.ts";
 import { ageText, timeText } from "../../command-line/health-text.ts";
-import { table } from "../../command-line/table.ts";
+import { resourceTable } from "../../command-line/resource-table.ts";
 import { selectionText } from "../snapshots/selector-options.ts";
 
 /** Formats a list of backups for the command line. */
@@ -45,7 +45,7 @@ export function missingBackupsText(missing: readonly MissingBackup[]): string {
   return [listed, ...missing.flatMap(({ waitsFor }) => waitsFor ?? [])].join("\n");
 }
 
-type Described = Pick<Backup, "project" | "labels">;
+type Described = Pick<Backup, "project" | "labels" | "problems">;
 
 const ownerColumns: Record<string, (item: Described) => string | undefined> = {
   project: ({ project }) => project,
@@ -62,7 +62,7 @@ export function ownedTable(heads: string[], rows: string[][], items: readonly De
   const used = Object.entries(ownerColumns).filter(([, cellOf]) => items.some(cellOf));
   const cellsAt = (at: number) => used.map(([, cellOf]) => printable(cellOf(items[at]!) ?? ""));
   const wider = rows.map((row, at) => [...row, ...cellsAt(at)]);
-  return table([...heads, ...used.map(([head]) => head)], wider);
+  return resourceTable([...heads, ...used.map(([head]) => head)], wider, items);
 }
 
 const shownDigitsMin = 8;
@@ -83,7 +83,7 @@ export function backupStatusText(backupStatuses: readonly BackupStatus[], wallMs
     one.lastGoodAt === undefined ? "NEVER" : `${ageText(one.lastGoodAt, wallMs)} ago`,
     stateText(one, wallMs),
   ]);
-  return table(["volume", "to", "last good", "now"], rows);
+  return resourceTable(["volume", "to", "last good", "now"], rows, backupStatuses);
 }
 
 function stateText({ run, queued, fault, faultSince }: BackupStatus, wallMs: number): string {
@@ -101,5 +101,5 @@ export function backupSchedulesText(schedules: readonly BackupSchedule[]): strin
     exactDurationText(1000 * one.everySeconds),
     keepText(one.keep),
   ]);
-  return table(["scheduled volumes", "to", "every", "keeps"], rows);
+  return resourceTable(["scheduled volumes", "to", "every", "keeps"], rows, schedules);
 }

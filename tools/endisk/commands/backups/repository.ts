@@ -29,6 +29,7 @@ import {
   UsageError,
 } from "../../command-line/options.ts";
 import { sayNote } from "../../command-line/output-io.ts";
+import { resourceTable } from "../../command-line/resource-table.ts";
 import { table } from "../../command-line/table.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
 import { waitForResult } from "../job.ts";
@@ -271,7 +272,7 @@ function checksText(checks: readonly StoreCheck[]): string {
   return table(["", "tried", "result"], rows);
 }
 
-function repositoriesText(repositories: readonly Repository[]): string {
+export function repositoriesText(repositories: readonly Repository[]): string {
   if (repositories.length === 0) return "no repositories";
   const rows = repositories.map((one) => [
     one.name,
@@ -282,5 +283,5 @@ function repositoriesText(repositories: readonly Repository[]): string {
     one.brick === undefined ? "any" : `brick ${one.brick}`,
   ]);
   const heads = ["repository", "address", "encrypted", "key written down", "at most", "reached by"];
-  return table(heads, rows);
+  return resourceTable(heads, rows, repositories);
 }

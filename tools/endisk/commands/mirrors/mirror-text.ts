@@ -4,7 +4,7 @@ import { exactSizeText, sizeText } from "../../../../brick/metrics/size-text.ts"
 import type { Mirror } from "../../../../control/api/resources/mirror-resources.ts";
 import { counted } from "../../../../control/state/counted-text.ts";
 import { timeText } from "../../command-line/health-text.ts";
-import { table } from "../../command-line/table.ts";
+import { resourceTable, resourceText } from "../../command-line/resource-table.ts";
 
 export function mirrorsText(mirrors: readonly Mirror[]): string {
   if (mirrors.length === 0) return "no mirrors";
@@ -21,7 +21,7 @@ export function mirrorsText(mirrors: readonly Mirror[]): string {
   ]);
   const heads = ["mirror", "role", "other site", "mode", "state", "protected", "lag", "link"];
   const faults = mirrors.flatMap(({ name, fault }) => (fault ? [`\n${name}: ${fault}`] : []));
-  return [table([...heads, "volumes"], rows), ...faults].join("\n");
+  return [resourceTable([...heads, "volumes"], rows, mirrors), ...faults].join("\n");
 }
 
 export function mirrorText(mirror: Mirror): string {
@@ -46,10 +46,11 @@ export function mirrorText(mirror: Mirror): string {
     resync: resync && progressText(resync),
     link: mirror.connected ? linkParts.filter(Boolean).join(", ") : "no session at present",
   };
-  return Object.entries(lines)
+  const text = Object.entries(lines)
     .flatMap(([head, text]) => (text ? [`${head.padEnd(9)}${text}`] : []))
     .concat(volumeWarnings(mirror))
     .join("\n");
+  return resourceText(text, mirror);
 }
 
 /** One line for each way in which a volume here is not what its name promises. */

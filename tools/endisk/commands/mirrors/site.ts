@@ -18,7 +18,7 @@ import {
   UsageError,
 } from "../../command-line/options.ts";
 import { sayNote } from "../../command-line/output-io.ts";
-import { table } from "../../command-line/table.ts";
+import { resourceTable } from "../../command-line/resource-table.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
 
 type TokenOptions = AdminOptions & { out?: string; name?: string; minutes: string };
@@ -131,7 +131,7 @@ async function set(given: string, options: SetOptions): Promise<void> {
   print(options, site, () => sitesText([site]));
 }
 
-function sitesText(sites: readonly Site[]): string {
+export function sitesText(sites: readonly Site[]): string {
   if (sites.length === 0) return "no sites; `endisk site token` begins a pairing";
   const rows = sites.map(({ name, answers, mirrors, quotaBytes, mayTakeOver, addresses }) => [
     name,
@@ -150,5 +150,5 @@ function sitesText(sites: readonly Site[]): string {
     ),
   ]);
   const heads = ["name", "answers", "mirrors", "quota", "takeover", "addresses"];
-  return [table(heads, rows), ...rights, ...faults].join("\n");
+  return [resourceTable(heads, rows, sites), ...rights, ...faults].join("\n");
 }
