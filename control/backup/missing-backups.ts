@@ -5,6 +5,8 @@ import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { type ClusterState, keptVolume } from "../../brick/cluster/cluster-state.ts";
 import {
   type BackedUpRecord,
+  damagedIdDigits,
+  damagedIdsMax,
   repositoryById,
   workKeyOf,
 } from "../../brick/cluster/records/backups.ts";
@@ -55,7 +57,11 @@ export async function verifyRepository(
     return { ...describe(state(), known), goneAfterMs };
   });
   const damaged = [...verified.damaged, ...vanished];
-  const read = hasFeature(state(), "keptHistory") && { checkedTo: (from + share) % 1 };
+  const isListed = damaged.length > 0 && damaged.length <= damagedIdsMax;
+  const read = hasFeature(state(), "keptHistory") && {
+    checkedTo: (from + share) % 1,
+    ...(isListed && { damagedIds: damaged.map(({ backup }) => backup.slice(0, damagedIdDigits)) }),
+  };
   await submit({ type: "noteRepository", id, damagedCount: damaged.length, ...read });
   for (const known of gone) await submit(goneCommand(state(), known, found));
   return { readBytes: verified.readBytes, damaged };

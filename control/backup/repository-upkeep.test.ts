@@ -49,7 +49,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
             prunedHours.push(Math.floor(time.nowMs / hourMs));
             return answer({ freedBytes: 0, laterBytes: 0 });
           },
-          verify: () => answer({ readBytes: 0, checked: [], damaged: [{} as never] }),
+          verify: () => answer({ readBytes: 0, checked: [], damaged: [{ backup: "5c" } as never] }),
         },
       }),
   );
@@ -98,7 +98,7 @@ test("a place that a repository leaves during a prune does not judge the new one
           scene.ok({ type: "changeRepository", ...reach, ...change });
           return { freedBytes: 0, laterBytes: 0 };
         },
-        verify: async () => ({ readBytes: 0, checked: [], damaged: [{} as never] }),
+        verify: async () => ({ readBytes: 0, checked: [], damaged: [{ backup: "5c" } as never] }),
       },
     });
     await time.until(pauseFor(clock, 1.5 * hourMs), 2 * hourMs);

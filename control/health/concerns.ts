@@ -1,4 +1,5 @@
 import { type ClusterState, keptVolumes } from "../../brick/cluster/cluster-state.ts";
+import { damagedIdDigits } from "../../brick/cluster/records/backups.ts";
 
 /**
  * The resources that a problem is about. Each of them shows the problem, in the API, on the command
@@ -31,11 +32,8 @@ export function backupStatusKey(uuid: string, repositoryName: string): string {
   return `${uuid} ${repositoryName}`;
 }
 
-/** The cluster state knows a backup only by the start of its id. */
-export const backupKeyDigits = 16;
-
 export function backupKey(repositoryName: string, id: string): string {
-  return `${repositoryName} ${id.slice(0, backupKeyDigits)}`;
+  return `${repositoryName} ${id.slice(0, damagedIdDigits)}`;
 }
 
 export function ofVolumes(volumes: readonly { readonly uuid: string }[]): Concerns {

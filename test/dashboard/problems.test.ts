@@ -20,7 +20,7 @@ import { apiAt } from "../sim/testing/sim-api.ts";
 import { sized } from "../tiers/run-size.ts";
 import { desk, launchBrowser, visit } from "./browser-io.ts";
 
-/** Plants problems behind the real routes, and checks that the page calls nothing healthy that has one. */
+/** Plants problems behind the real routes, and looks at the page. */
 
 let server: SampleServer;
 let browser: Browser;

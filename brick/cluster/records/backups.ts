@@ -32,11 +32,16 @@ export interface RepositoryRecord {
   readonly tendedMs: number;
   /** The number of damaged backups that the last check found. */
   readonly damagedCount: number;
+  /** The starts of their ids. Absent if there are too many, and any backup may then be damaged. */
+  readonly damagedIds?: readonly string[];
   /** Where the next check begins to read, as a share of the data from 0 to 1. */
   readonly checkedTo?: number;
   /** The snapshots of the last runs that were abandoned, and may have left backups. */
   readonly abandoned?: readonly string[];
 }
+
+export const damagedIdsMax = 256;
+export const damagedIdDigits = 12;
 
 export interface BackupScheduleRecord extends WithGrace {
   /** The volumes that are backed up together, from one snapshot. May include deleted volumes. */

@@ -15,7 +15,7 @@ import type { Route } from "./route.ts";
 interface Kind {
   /** What problems call the resource. `state` has only what the caller may see. */
   readonly keysOf: (resource: never, state: ClusterState) => Concerns;
-  /** Its problems follow from the cluster state alone, so a frozen brick does not delay its list. */
+  /** Its problems follow from the state alone, so a frozen brick does not delay its list. */
   readonly isOfState?: true;
 }
 

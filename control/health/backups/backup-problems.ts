@@ -1,5 +1,14 @@
-import { snapshotById, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
-import { repositoryById } from "../../../brick/cluster/records/backups.ts";
+import { backupIdStart } from "../../../brick/backup/backup-record.ts";
+import {
+  type ClusterState,
+  snapshotById,
+  volumeByUuid,
+} from "../../../brick/cluster/cluster-state.ts";
+import {
+  type BackedUpRecord,
+  type RepositoryRecord,
+  repositoryById,
+} from "../../../brick/cluster/records/backups.ts";
 import { matchesSelector, selectorText } from "../../../brick/cluster/records/selectors.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { counted, listText } from "../../state/counted-text.ts";
@@ -10,7 +19,7 @@ import {
   selectorSchedulesOf,
 } from "../../state/schedules/coverage.ts";
 import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
-import { ofBackups, ofRepository, ofVolumes } from "../concerns.ts";
+import { backupKey, type Concerns, ofBackups, ofRepository, ofVolumes } from "../concerns.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
 import { rangesText } from "../volumes/loss-problems.ts";
 import {
@@ -242,13 +251,32 @@ function damagedBackups({ state }: HealthInput): Finding[] {
     .filter(({ damagedCount }) => damagedCount > 0)
     .map(({ name, damagedCount, tendedMs }) => ({
       code: "backups_damaged",
-      concerns: ofRepository(name),
+      concerns: ofDamaged(state, state.repositories[name]!),
       subject: `repository ${name}`,
       what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read completely, or are gone`,
       sinceMs: tendedMs,
       doing: "the other backups are not affected",
       advice: `\`endisk repository verify ${name}\` names them; back up again what you need`,
     }));
+}
+
+/** The damaged backups, and each volume whose newest backup is among them. */
+function ofDamaged(state: ClusterState, repository: RepositoryRecord): Concerns {
+  const { id, name, damagedCount, damagedIds } = repository;
+  if (damagedIds?.length !== damagedCount) return ofRepository(name);
+  const backups = new Set(damagedIds.map((start) => backupKey(name, start)));
+  const uuids = state.backedUp
+    .filter((newest) => newest.repository === id && backups.has(backupKey(name, idStartOf(newest))))
+    .map(({ uuid }) => uuid);
+  return { repositories: [name], backups: [...backups], ...ofBackups(uuids, name) };
+}
+
+/** A cache, because each id takes a hash, and a repository may serve thousands of volumes. */
+const idStarts = new WeakMap<BackedUpRecord, string>();
+
+function idStartOf(newest: BackedUpRecord): string {
+  if (!idStarts.has(newest)) idStarts.set(newest, backupIdStart(newest.snapshot, newest.uuid));
+  return idStarts.get(newest)!;
 }
 
 /** A store that has lost everything fails its checks, which then find no damaged backup. */

@@ -1,10 +1,10 @@
-import { ofAllVolumes } from "../concerns.ts";
 import {
   type BrickRecord,
   type ClusterState,
   isReachable,
 } from "../../../brick/cluster/cluster-state.ts";
 import { bricksText, counted, isAre } from "../../state/counted-text.ts";
+import { ofAllVolumes } from "../concerns.ts";
 import { causesOf, type Finding, type HealthInput, wallOf } from "../health-input.ts";
 
 /** Problems of the control plane. */

@@ -1,3 +1,4 @@
+import { backupIdStart } from "../../../brick/backup/backup-record.ts";
 import type { BrickRecord, ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { mirrorSettingsDefault } from "../../../brick/cluster/records/mirrors.ts";
 import { secretOf } from "../../../brick/cluster/records/secret-record.ts";
@@ -228,7 +229,7 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
   journals_short: [steps(shortened, nearlyFull), "journal of disk0"],
   journals_regrowing: [shortened, "journal of disk0"],
   repository_hanging: [trouble("hang"), repository],
-  repository_altered: [trouble("altered"), repository],
+  repository_altered: [trouble("damage"), repository],
   repository_unchecked: [(facts) => withRepository(facts, { tendedMs: 1 }), repository],
   restore_stuck: [restore({ fault: "access denied" }), "volume other"],
   restore_damaged: [restore({ damage: { ranges: lostBytes.ranges } }), "volume other"],
@@ -275,7 +276,14 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
     (facts) => withState(facts, { backedUp: facts.state.backedUp.slice(0, 1) }),
     "volume other",
   ],
-  backups_damaged: [(facts) => withRepository(facts, { damagedCount: 2 }), repository],
+  backups_damaged: [
+    (facts) =>
+      withRepository(facts, {
+        damagedCount: 1,
+        damagedIds: [backupIdStart(ids.snapshot, ids.disk0)],
+      }),
+    `${backedUp}, backup of disk0, repository offsite`,
+  ],
   recovery_key_unconfirmed: [
     (facts) => withRepository(facts, { isConfirmed: false }),
     "repository offsite",

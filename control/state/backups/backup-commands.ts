@@ -13,6 +13,8 @@ import {
 import {
   type BackupRunRecord,
   backupSnapshotIds,
+  damagedIdDigits,
+  damagedIdsMax,
   type GivenUpRecord,
   newestBackup,
   type RepositoryRecord,
@@ -100,6 +102,7 @@ export const backupCommands = {
   noteRepository: plainCommand(noteRepository, {
     id: clientId,
     damagedCount: counter,
+    damagedIds: z.array(z.string().max(damagedIdDigits)).max(damagedIdsMax).optional(),
     checkedTo: z.number().min(0).max(1).optional(),
   }),
   /** Removes the repository and its runs from the state. Its contents are not touched. */
@@ -253,13 +256,15 @@ function changeRepository(
 
 function noteRepository(
   state: ClusterState,
-  { id, damagedCount, checkedTo }: CommandOf<"noteRepository">,
+  { id, damagedCount, damagedIds, checkedTo }: CommandOf<"noteRepository">,
 ): Applied {
   const repository = repositoryById(state, id);
   if (repository === undefined) return noRepository(state, id);
   const tendedMs = state.wallTimeMs;
   const read = checkedTo !== undefined && { checkedTo };
-  return done(withRepository(state, { ...repository, tendedMs, damagedCount, ...read }));
+  const { damagedIds: _earlier, ...rest } = repository;
+  const damage = { damagedCount, ...(damagedIds && { damagedIds }) };
+  return done(withRepository(state, { ...rest, tendedMs, ...damage, ...read }));
 }
 
 function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetRepository">): Applied {

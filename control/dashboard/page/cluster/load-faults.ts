@@ -1,7 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import type { AdminFault } from "../../../api/api.ts";
 
-/** The lists of the open page whose last load failed. The frame tells of them, so no page can forget. */
+/** The lists whose last load failed. The frame tells of them, so no page can forget to. */
 
 const faults = new Map<object, AdminFault>();
 let onChange = () => {};
