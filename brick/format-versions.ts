@@ -11,6 +11,7 @@
 /** The version that this build writes and reads, by format. */
 export const formatVersions = {
   "brick.json": 1,
+  "keys.sealed": 1,
   "index.json": 1,
   "peers.json": 1,
   "sightings.json": 1,

@@ -19,7 +19,7 @@ export function masterIdOf(masterKey: Buffer): Buffer {
   return id.subarray(0, masterIdBytes);
 }
 
-type SealingPurpose = "key file" | "key wire" | "repository" | "handover";
+type SealingPurpose = "key file" | "key wire" | "repository" | "handover" | "cluster recovery";
 
 /** Derives a key-wrapping key from a secret. Each purpose gets a different key. */
 export function sealingKey(secret: Buffer, purpose: SealingPurpose): Buffer {

@@ -2,21 +2,24 @@ import { randomBytes } from "node:crypto";
 import {
   closeSync,
   fsyncSync,
+  lstatSync,
   openSync,
   readFileSync,
+  readlinkSync,
   statSync,
   unlinkSync,
   writeSync,
 } from "node:fs";
-import { open, rename, rm, writeFile } from "node:fs/promises";
-import { join } from "node:path";
-import { ClusterSecrets, clusterSecretBytes } from "../../brick/crypt/cluster-secrets.ts";
-import { holdFolder } from "../../brick/platform/linux/held-folder-io.ts";
+import { dirname, join } from "node:path";
+import { clusterSecretBytes } from "../../brick/crypt/cluster-secrets.ts";
+import { isForeign } from "../../brick/platform/linux/foreign-names-io.ts";
 import { readPlainFile } from "../../brick/platform/linux/plain-file-io.ts";
 
 /** The file with the cluster secret: 64 hex digits that only its owner can read. */
 export const secretFileName = "cluster.secret";
-const fileNames = { secret: secretFileName, nextSecret: `${secretFileName}.next` };
+export const nextSecretFileName = `${secretFileName}.next`;
+/** The only kind of link that is followed: one into a key folder (tools/endisk/keys/). */
+const linkPattern = /^\/.*\/[0-9a-f]{32}-\d+-[0-9a-f]{16}\/cluster\.secret$/;
 
 export class SecretFileError extends Error {
   override readonly name = "SecretFileError";
@@ -48,27 +51,26 @@ export function writePrivateFile(path: string, text: string): void {
   }
 }
 
-/** The secrets of the brick in this folder. `secret` is the one that its file has now. */
-export function openSecrets(given: string, secret: Buffer): ClusterSecrets {
-  const held = { secret, nextSecret: readSecret(given, fileNames.nextSecret) };
-  const folder = holdFolder(given).path;
-  return new ClusterSecrets(held, async (which, changed) => {
-    const path = join(folder, fileNames[which]);
-    const draft = join(folder, `${secretFileName}.new`);
-    await rm(draft, { force: true });
-    if (changed === null) await rm(path, { force: true });
-    else {
-      const text = `${changed.toString("hex")}\n`;
-      await writeFile(draft, text, { flag: "wx", mode: 0o600, flush: true });
-      await rename(draft, path);
-    }
-    const handle = await open(folder, "r");
-    await handle.sync().finally(() => handle.close());
-  });
+/**
+ * The folder that has the secret: the key folder to which `cluster.secret` links, or else the given
+ * one. Root follows another user's link only to a folder of that user, or throws EFOREIGN.
+ */
+export function secretFolderOf(folder: string): string {
+  const link = join(folder, secretFileName);
+  const isLink = lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink();
+  const target = isLink ? readlinkSync(link) : "";
+  if (!linkPattern.test(target)) return folder;
+  const { uid } = statSync(folder);
+  if (isForeign(uid) && (statSync(target, { throwIfNoEntry: false })?.uid ?? uid) !== uid) {
+    const error = new Error(`${link} leads to another user's secret`);
+    throw Object.assign(error, { code: "EFOREIGN", path: link });
+  }
+  return dirname(target);
 }
 
-/** Returns null if the folder has no secret file. */
-export function readSecret(folder: string, name = secretFileName): Buffer | null {
+/** Returns null if the folder has no secret file, or if this machine lacks its key folder. */
+export function readSecret(given: string, name = secretFileName): Buffer | null {
+  const folder = secretFolderOf(given);
   const text = readPrivateFile(join(folder, name), readPlainFile);
   if (text === null) return null;
   if (!/^[0-9a-f]{64}\s*$/.test(text)) {

@@ -71,5 +71,7 @@ export interface JoinGrant {
   clusterId: string;
   number: number;
   secret: Buffer;
+  /** The cluster's feature level. Absent means 1. */
+  level?: number;
   peers: { number: number; peerAddress: string; apiAddress: string }[];
 }

@@ -21,6 +21,7 @@ import { Placement } from "../../brick/cluster/placement/placement.ts";
 import { guestKey } from "../../brick/cluster/records/guests.ts";
 import { scheduleKeys } from "../../brick/cluster/records/selectors.ts";
 import { sealKey } from "../../brick/crypt/key-messages.ts";
+import { sealWithNonce } from "../../brick/crypt/master-key.ts";
 import { Handover } from "../../brick/crypt/secret-handover.ts";
 import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { faultCodes } from "../../brick/volume/forward/forward-messages.ts";
@@ -45,6 +46,12 @@ import { hashOf } from "../../tools/csi/request-hash.ts";
 import { useOf } from "../../tools/csi/volume-use.ts";
 import { configuredOptions } from "../../tools/endisk/command-line/configuration.ts";
 import { markName } from "../../tools/endisk/data-folder/index-link-io.ts";
+import {
+  openKeys,
+  recoveryKeyOf,
+  recoveryKeysIn,
+  recoveryKeyText,
+} from "../../tools/endisk/keys/sealed-keys.ts";
 import { nodeArguments } from "../../tools/linux/attach/iscsi-sessions-io.ts";
 import { unitOf } from "../../tools/linux/brick-units.ts";
 import { noteOf } from "../../tools/proxmox/devices-io.ts";
@@ -112,6 +119,13 @@ export const derivations: Record<string, () => unknown> = {
   "replies to mapFetch": mapFetchReplies,
   "key between bricks": () => sealKey(secret, { clusterId: id, domain: 2, to: 3 }, other, iv),
   "handover of a secret": () => new Handover(secret).seal(new Handover(other).publicKey, other),
+  "keys of a data folder": () => {
+    const keys = JSON.stringify({ secret: id + id, nextSecret: null, masterKey: id + uuid });
+    const about = Buffer.from("endisk sealed keys 1");
+    const box = sealWithNonce(recoveryKeyOf(secret), iv, about, Buffer.from(keys));
+    const file = Buffer.from(JSON.stringify({ version: 1, sealed: [box.toString("hex")] }));
+    return andRead(recoveryKeyText(secret), (text) => openKeys(file, recoveryKeysIn(text)));
+  },
   "sealed secrets": () => ({
     grant: seals.sealSecret(secret, seals.grantOwner(uuid, "host"), other, iv),
     mutual: seals.sealSecret(secret, { initiator: null, prover: "target", user: "u" }, other, iv),

@@ -28,6 +28,8 @@ const host = { name: "iqn.2026-11.example:host", secret: "the host's CHAP secret
 export const user = { name: "ada", password: "a password for the golden cluster" };
 const serverNames = ["server-1", "server-2", "server-3", "server-4"];
 const bricks = [1, 2, 3];
+/** Where the bricks of a `RealCluster` keep their keys. */
+const keysFolder = "state/endisk/keys";
 
 /** What the cluster made up, and showed only once. */
 interface Known {
@@ -191,13 +193,13 @@ export class GoldenCluster {
     await this.untilMirror(bern, (it) => it.protected);
     await this.write("plain", "plain");
     await Promise.all([bern.killAll(bricks), oslo.killAll([1]), this.#stopServers()]);
-    const kept = ["data", "repository", "known.json", ...serverNames];
+    const kept = ["data", keysFolder, "repository", "known.json", ...serverNames];
     const unneeded = ["startup-reserve", "LOG*", "*.pid", "backup-cache", "access-token.txt"];
     tar(
       ...["-czf", archive, "--sparse", "--hole-detection=raw", "--sort=name"],
       ...["--owner=0", "--group=0", "--numeric-owner", ...unneeded.map((it) => `--exclude=${it}`)],
       ...["-C", bern.folder, ...kept, ...repositories.map((name) => `${name}.recovery`)],
-      ...["-C", oslo.folder, "--transform=s,^[.]/,oslo/,", "./data"],
+      ...["-C", oslo.folder, "--transform=s,^[.]/,oslo/,", "./data", `./${keysFolder}`],
     );
   }
 

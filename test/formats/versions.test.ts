@@ -29,6 +29,7 @@ import { readRecord, writeRecord } from "../../tools/endisk/bootstrap/brick-reco
 import { readIdentity } from "../../tools/endisk/data-folder/brick-identity-io.ts";
 import { readIndexLink, writeIndexLink } from "../../tools/endisk/data-folder/index-link-io.ts";
 import { parseHealthFile } from "../../tools/endisk/disk-health/health-file-io.ts";
+import { openSealed } from "../../tools/endisk/keys/locked-folder-io.ts";
 import { attachmentsFolder, readAttachment } from "../../tools/linux/attach/attachments-io.ts";
 import { readInstalledBuild } from "../../tools/linux/installation-io.ts";
 import { requestIn } from "../../tools/proxmox/agent-io.ts";
@@ -93,6 +94,7 @@ async function posted(path: string): Promise<string> {
 /** Each throws its refusal, or returns the reply that carries it. */
 const readers: Record<FormatName, () => unknown> = {
   "brick.json": () => fromFile("brick.json", () => readIdentity(folder)),
+  "keys.sealed": () => fromFile("keys.sealed", () => openSealed(folder, [key])),
   "index.json": () => {
     const link = { folder: ".", uuid: id, tokens: [id.slice(16)] };
     writeIndexLink(folder, link);

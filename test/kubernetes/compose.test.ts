@@ -152,5 +152,5 @@ test("a folder with data but without its identity is not taken for an empty one"
   const refused = run(brickOn(1));
   assert.equal(await refused.ended, 5);
   assert.match(refused.output(), /holds other data/);
-  assert.ok(existsSync(pathOn("m1", "/srv/d/cluster.secret")));
+  assert.ok(existsSync(pathOn("m1", "/srv/d/keys.sealed")));
 });

@@ -28,7 +28,9 @@ for (const name of process.env.KUBERNETES_SERVICE_HOST ? calls.slice(0, 1) : cal
   const watched = (...args) => {
     const result = Reflect.apply(original, fs, args);
     const isRead = name === "openSync" && !String(args[1]).startsWith("w");
-    if (!isRead && smallFiles.test(String(args[0]))) killIfNew(`${name} ${args[0]}`);
+    // Each attempt to create a cluster has another id, and so another key folder.
+    const path = String(args[0]).replace(/\/keys\/[^/]+/, "/keys");
+    if (!isRead && smallFiles.test(path)) killIfNew(`${name} ${path}`);
     return result;
   };
   Object.assign(fs, { [name]: watched });

@@ -51,6 +51,22 @@ export const secretMutants: readonly Mutant[] = [
         "sealed secrets open at every step of a rotation, and afterwards not with the old secret",
     },
   ]),
+  ...inFile("tools/endisk/keys/locked-folder.slow.test.ts", [
+    {
+      name: "keys leave the data folder without a sealed copy",
+      file: "tools/endisk/keys/locked-folder-io.ts",
+      text: "    writeSealed(folder, keys);\n    if (!isLinked)",
+      instead: "    if (!isLinked)",
+      scenario: "a folder opens after a cut at any step, also on another machine",
+    },
+    {
+      name: "a rotation leaves the sealed keys under the old recovery key",
+      file: "tools/endisk/keys/locked-folder-io.ts",
+      text: "      this.renewSealed();\n",
+      instead: "",
+      scenario: "a rotation ends the old recovery key, and leaves the original of a copy alone",
+    },
+  ]),
   ...inFile("control/state/bricks/secret-commands.test.ts", [
     {
       name: "login links outlive a rotation",

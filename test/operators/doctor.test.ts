@@ -120,7 +120,10 @@ async function plantSecrets(): Promise<Record<string, string | Buffer>> {
   await post("session", { name: "ada", password: given.wrongPassword });
 
   const file = async (path: string) => Buffer.from(await a.sh(`base64 ${path}`), "base64");
-  const masterKey = Buffer.from(await a.sh("cat /srv/disk1/master.key"), "hex");
+  const masterKey = Buffer.from(
+    await a.sh("cat $(dirname $(readlink /srv/disk1/cluster.secret))/master.key"),
+    "hex",
+  );
   const owner = { clusterId: (await json("status")).clusterId, domain: 1 };
   const volumeKey = decodeKeyFile(
     masterKey,

@@ -115,6 +115,11 @@ for (const processor of processors) {
     const [listen, portal, api] = (await Promise.all([0, 1, 2].map(() => freePort()))).map(
       (port) => `127.0.0.1:${port}`,
     ) as [string, string, string];
+    // The brick finds its keys at the same path inside the root and outside.
+    const keys = join(folder, `keys-${arch}`);
+    fs.mkdirSync(join(root, keys), { recursive: true });
+    fs.symlinkSync(join(root, keys), keys);
+    process.env.ENDISK_KEYS = keys;
     const here = ["--data", join(root, "brick")];
     const addresses = ["--listen", listen, "--portal", portal, "--api", api];
     await run(endiskHere, "init", ...here, ...addresses, "--capacity", "1GiB");

@@ -157,6 +157,17 @@ test("a witness votes, and has no portal", async () => {
   assert.match(await a.sh("endisk brick list"), /up, witness/);
 });
 
+test("a reinstalled machine gets its keys back by the recovery key of another", async () => {
+  await untilCanStop(a, 3);
+  await b.sh("systemctl disable --now endisk-brick@srv-disk1 endisk-brick@srv-disk2");
+  await b.sh("rm -r /var/lib/endisk-keys");
+  const folders = "/srv/disk1 /srv/disk2";
+  await refused([b, folders, ""], exitCode.usage, /this machine lacks the keys of \/srv\/disk1/);
+  await succeeds(b, folders, await a.sh("endisk secret recovery-key"));
+  await b.sh("runuser -u endisk -- endisk brick list --data /srv/disk2");
+  assert.equal(await b.sh("stat -c %U /var/lib/endisk-keys/*/* | sort -u"), "endisk");
+});
+
 test("either machine may die", async () => {
   let pattern = 1;
   for (const [dying, brick, other] of [

@@ -4,7 +4,6 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
-  renameSync,
   rmSync,
   statSync,
   truncateSync,
@@ -15,6 +14,7 @@ import { after, before, test } from "node:test";
 import { crc32 } from "node:zlib";
 import { Prng } from "../../brick/platform/prng.ts";
 import { KiB, MiB } from "../../brick/sizes.ts";
+import { secretFolderOf } from "../../control/api/api-secret-io.ts";
 import { exitCode } from "../../tools/exit-codes.ts";
 import { endiskPath, runEndisk } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
@@ -137,13 +137,12 @@ test("a destroyed volume is not rescued as zeros: the error names its snapshots"
   assert.equal(code, exitCode.notFound);
 });
 
-test("rescuing an encrypted volume needs a brick's master key", async () => {
+test("rescuing an encrypted volume from a copy needs a key", async () => {
   const copy = copyOfBrick("copy");
-  const key = at("moved.key");
-  renameSync(join(copy, "master.key"), key);
+  const key = join(secretFolderOf(cluster.brickFolder(2)), "master.key");
   const args = ["rescue", "secret", "--data", copy, "--to", at("locked.img")];
   const refused = await runEndisk(args);
-  assert.match(refused.output, /secret is encrypted: give the file .* as --master-key-file/);
+  assert.match(refused.output, /secret is encrypted: give the .* as --recovery-key-file/);
   assert.equal(refused.code, 6);
   writeFileSync(at("other.key"), readFileSync(key, "utf8").replace(/[0-9a-f]/g, "7"), {
     mode: 0o600,

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { readKeys } from "../../tools/endisk/keys/key-folder-io.ts";
 import {
   archiveName,
   contentOf,
@@ -13,8 +14,17 @@ import {
 import { goldenFolder, versionsWith } from "../formats/golden-folders.ts";
 import { runEndisk } from "../harness/endisk-io.ts";
 import type { RealCluster } from "../harness/real-cluster-io.ts";
+import { succeeds } from "../harness/wait-io.ts";
 
 /** This build takes over the killed cluster of each earlier one, as after an upgrade. */
+
+const hexKeys = /\b[0-9a-f]{64}\b/g;
+
+/** The texts of a data folder's own files, beside its store. */
+function filesIn(folder: string): string[] {
+  const files = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isFile());
+  return files.map(({ name }) => readFileSync(join(folder, name), "latin1"));
+}
 
 for (const version of versionsWith(archiveName)) {
   describe(`the golden cluster of ${version}`, () => {
@@ -89,6 +99,32 @@ for (const version of versionsWith(archiveName)) {
       await cluster.untilMirror(bern, (it) => it.protected && it.state === "ok");
       await oslo.endisk("mirror", "failover", "far");
       await assertHas("mirrored", "mirrored", oslo);
+    });
+
+    test("after the upgrade a data folder alone opens nothing, and with the recovery key all", async () => {
+      const folder = bern.brickFolder(1);
+      const held = () => new Set(filesIn(folder).flatMap((text) => text.match(hexKeys) ?? []));
+      const { secret, masterKey } = readKeys(folder)!;
+      const heldKeys = () => [secret, masterKey!].filter((key) => held().has(key.toString("hex")));
+      // The release must be able to take its folders back until the level rises.
+      assert.equal(heldKeys().length, (await bern.status()).level === 1 ? 2 : 0);
+      await bern.endisk("volume", "pin", "encrypted", "1", "--wait");
+      await bern.waitFor("the finish", () => succeeds(bern.endisk("upgrade", "--finish")));
+      await bern.waitFor("the keys to leave", () => !existsSync(join(folder, "master.key")));
+      const keyFile = cluster.at("recovery.key");
+      writeFileSync(keyFile, await bern.endisk("secret", "recovery-key"), { mode: 0o600 });
+      await bern.stop();
+      rmSync(cluster.at("state"), { recursive: true });
+      assert.deepEqual(heldKeys(), []);
+      assert.match((await bern.tryEndisk("status")).output, /this machine lacks the keys/);
+
+      const image = cluster.at("rescued");
+      const rescue = ["rescue", "encrypted", "--data", folder, "--to", image];
+      const refused = await runEndisk(rescue);
+      assert.deepEqual([refused.code, existsSync(image)], [6, false], refused.output);
+      const { code, output } = await runEndisk([...rescue, "--recovery-key-file", keyFile]);
+      assert.equal(code, 0, output);
+      assert.ok(readFileSync(image).equals(contentOf("encrypted")));
     });
   });
 }

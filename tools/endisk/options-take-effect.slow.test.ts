@@ -76,13 +76,21 @@ const standIns: Record<string, Record<string, StandIn>> = {
   "report/report-io.ts": {
     writeReport: (file, { data, api }) => returning({ missing: [], contents: [] })(file, data, api),
   },
+  "client/secret-in-force-io.ts": {
+    secretInForce: ({ data, api }) => returning(Buffer.alloc(32))(data, api),
+  },
+  "setup/keys-io.ts": { usePackageKeys: nothing, adoptKeys: recorded(nothing) },
   "server/machine-needs-io.ts": { requireMachine: nothing },
   "data-folder/brick-identity-io.ts": {
-    establishIdentity: returning({ identity: {} }),
+    establishIdentity: returning({ identity: {}, secret: Buffer.alloc(32) }),
     readJoinToken: passedOn,
   },
   "api/join-token.ts": { parseJoinToken: passedOn },
-  "setup/service-io.ts": { requirePackage: nothing, installBrick: stopped },
+  "setup/service-io.ts": {
+    requirePackage: nothing,
+    serviceUser: () => ({}),
+    installBrick: stopped,
+  },
   "setup/folders-io.ts": {
     checkedFolders: () => ["a"],
     requireReachable: nothing,
@@ -119,6 +127,7 @@ const standIns: Record<string, Record<string, StandIn>> = {
 /** The commands without a route. A new one needs a stand-in before it may run here. */
 const local = ["up", "brick", "doctor", "disk-health", "rescue", "detach", "backup-server open"];
 local.push("setup", "init", "report", "csi controller", "csi node", "proxmox agent");
+local.push("secret recovery-key");
 
 /** Two valid values that are no defaults: by command and option, by option, or by placeholder. */
 const values: Record<string, string> = {
@@ -128,6 +137,7 @@ const values: Record<string, string> = {
   "notify add --from": "c@example.org d@example.org",
   "repository create --at": "/srv/backup s3://bucket/end",
   "backup restore --from": "/srv/one one",
+  "volume create --allow": "iqn.2026-11.example:a iqn.2026-11.example:b",
   "brick --config": "1.conf 2.conf",
   "attach --from": "10.0.0.1 10.0.0.2",
   "setup --portal": "10.0.1.1 10.0.1.2",
@@ -142,6 +152,7 @@ const values: Record<string, string> = {
   "--credentials-file": "1.s3 2.s3",
   "--recovery-file": "1.recovery 2.recovery",
   "--master-key-file": "1.key 2.key",
+  "--recovery-key-file": "1.cluster 2.cluster",
   "--credit": "0.5 0.7",
   "--share": "20 30",
   "--iops": "200 300",
@@ -185,7 +196,7 @@ const values: Record<string, string> = {
 };
 for (const argument of ["add", "move", "remove", "show"]
   .map((verb) => `host ${verb} NAME`)
-  .concat("volume allow HOST", "volume deny HOST")) {
+  .concat("volume allow HOST", "volume deny HOST", "volume forget-host HOST")) {
   values[argument] = "iqn.2026-11.example:host";
 }
 
@@ -278,6 +289,7 @@ for (const [at, name] of ["a", "b"].entries()) {
     conf: `domain = ${name}\npeer = ${name}:1\nannounce = ${name}:1`,
     s3: `id\nsecret-${name}`,
     key: name.repeat(64),
+    cluster: `endisk-recovery-${name.repeat(64)}`,
     recovery: key("QP"[at]!),
   };
   for (const [ending, text] of Object.entries(files)) {

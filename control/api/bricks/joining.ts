@@ -44,11 +44,11 @@ export function joiningAt(node: BrickNode): Joining {
         // The caller gets the cluster secret next. So does a retry, which makes no event.
         const fields = { number: result.value, peerAddress: details.peerAddress };
         await node.auditLog.record({ ...call, role: "admin", fields, outcome: "ok" });
-        const { clusterId, bricks } = node.control.state();
+        const { clusterId, bricks, level } = node.control.state();
         const peers = Object.values(bricks)
           .filter((brick) => brick.number !== result.value && brick.status !== "removed")
           .map(({ number, peerAddress, apiAddress }) => ({ number, peerAddress, apiAddress }));
-        return { clusterId, number: result.value, peers };
+        return { clusterId, number: result.value, level, peers };
       }),
   };
 }

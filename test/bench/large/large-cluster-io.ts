@@ -51,11 +51,11 @@ export async function largeCluster(volume: SparseVolume, keep?: string): Promise
   });
   const kept = keep && join(keep, `${volume.grains}x${volume.chunksPerGrain}`);
   try {
-    if (kept && existsSync(kept)) copySparsely(kept, cluster.data);
+    if (kept && existsSync(kept)) copySparsely(kept, cluster.folder);
     else await build(cluster, volume, sizeGiB * GiB);
     if (kept && !existsSync(kept)) {
       mkdirSync(keep, { recursive: true });
-      copySparsely(cluster.data, `${kept}.partial`);
+      copySparsely(cluster.folder, `${kept}.partial`);
       renameSync(`${kept}.partial`, kept);
     }
     process.stderr.write(`the store is ready after ${Math.round(process.uptime())} s\n`);

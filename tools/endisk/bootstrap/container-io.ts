@@ -9,14 +9,18 @@ import { UsageError } from "../command-line/options.ts";
 /** What a brick must know of the container that it runs in. */
 
 /**
- * In END's image, refuses a folder on the container's own file system, be it an overlay, ZFS or
- * Btrfs. The folder need not exist yet.
+ * Whether this is END's image, and the folder lies on the container's own file system, be it an
+ * overlay, ZFS or Btrfs. The folder need not exist yet.
  */
-export function requireOutsideImage(folder: string): void {
-  if (process.env.ENDISK_IMAGE !== "true") return;
+export function isInImage(folder: string): boolean {
+  if (process.env.ENDISK_IMAGE !== "true") return false;
   let existing = resolve(folder);
   while (!existsSync(existing)) existing = dirname(existing);
-  if (mountOf(realpathSync(existing), mountsHere())?.point !== "/") return;
+  return mountOf(realpathSync(existing), mountsHere())?.point === "/";
+}
+
+export function requireOutsideImage(folder: string): void {
+  if (!isInImage(folder)) return;
   const why = "lies in the container's own file system, which is deleted with the container";
   throw new UsageError(`${resolve(folder)} ${why}: mount a volume or a folder of the host there`);
 }

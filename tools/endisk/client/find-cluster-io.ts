@@ -1,6 +1,6 @@
 import { lstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { readSecret } from "../../../control/api/api-secret-io.ts";
+import { readSecret, secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { installedBricks, missingBrickText } from "../../linux/installed-bricks-io.ts";
 import { addressHere, addressSchema, parseOption } from "../command-line/options.ts";
@@ -63,6 +63,10 @@ export function findCluster(options: ClusterOptions): FoundCluster {
   }
   const bricks = bricksHere(options);
   const found = secretIn(bricks);
+  if (found === null && bricks.some((brick) => secretFolderOf(brick) !== brick)) {
+    const why = `this machine lacks the keys of ${bricks[0]}, and a data folder alone opens nothing`;
+    throw new CommandError(exitCode.refused, `${why}: see docs/guides/keys.md`);
+  }
   if (found === null) {
     const [installed] = options.data === undefined && bricks.length === 0 ? installedBricks() : [];
     const none = `no cluster in ${folder}: give --data DIR or --api HOST:PORT`;

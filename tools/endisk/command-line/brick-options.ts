@@ -58,6 +58,8 @@ export interface BrickOptions {
   };
   /** The file with the master key. If null, the brick generates its own key. */
   masterKeyFile: string | null;
+  /** The file with the recovery key. It is read only if the machine lacks the folder's keys. */
+  recoveryKeyFile?: string | undefined;
   readonly log: Log;
   /** The least severe level that `log` keeps. `toggleDebug` changes it. */
   readonly logLevel?: { readonly now: LogLevel };

@@ -3,6 +3,7 @@ import { parseAddress } from "../../../brick/rpc/address.ts";
 import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { dataFolderDefault } from "../client/find-cluster-io.ts";
 import { addressSchema, parseOption, UsageError } from "../command-line/options.ts";
+import { recoveryKeyOption } from "../keys/recovery-key-io.ts";
 import {
   type DestinationOptions,
   destinationOf,
@@ -16,6 +17,7 @@ interface RescueOptions extends DestinationOptions, PastOptions {
   to?: string;
   portal?: string;
   masterKeyFile?: string[];
+  recoveryKeyFile?: string;
 }
 
 const help = `
@@ -36,6 +38,7 @@ export function addRescue(endisk: Command): void {
     .option("--list", "show the volumes and how complete they are (default without VOLUME)")
     .option("--to <FILE>", "write the volume to a file, a block device or - (standard output)")
     .option("--portal <HOST:PORT>", "offer the volume over iSCSI on this machine, read-only")
+    .option(...recoveryKeyOption)
     .option("--master-key-file <FILE>", "a brick's master key; may be repeated", gather);
   withPastOptions(withDestinationOptions(command))
     .option("--json", "print the answer as JSON")
@@ -43,9 +46,9 @@ export function addRescue(endisk: Command): void {
     .action(async (name: string | undefined, options: RescueOptions) => {
       requireSense(name, options);
       const { data = [dataFolderDefault], masterKeyFile = [], json = false } = options;
-      const { to, portal } = options;
+      const { to, portal, recoveryKeyFile } = options;
       const { rescue } = await import("../rescue/rescue.ts");
-      const sources = { data, masterKeyFiles: masterKeyFile, json };
+      const sources = { data, masterKeyFiles: masterKeyFile, recoveryKeyFile, json };
       if (name === undefined) await rescue(sources, null);
       else {
         const target = to !== undefined ? { to: destinationOf(to, options) } : { portal: portal! };

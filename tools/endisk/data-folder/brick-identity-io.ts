@@ -20,7 +20,7 @@ import {
   readPrivateFile,
   readSecret,
   secretFileName,
-  writeSecret,
+  secretFolderOf,
 } from "../../../control/api/api-secret-io.ts";
 import { joinCluster } from "../../../control/api/client/join-client-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../control/api/join-token.ts";
@@ -28,6 +28,9 @@ import { writeDurably } from "../../linux/durable-files-io.ts";
 import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
 import { schemaFault } from "../command-line/failure.ts";
 import { addressHere, addressSchema, brickCapacityMin } from "../command-line/options.ts";
+import { lockedError, storeFirstSecret, unlockFolder } from "../keys/locked-folder-io.ts";
+import { readRecoveryKeys } from "../keys/recovery-key-io.ts";
+import { sealedKeysFileName } from "../keys/sealed-keys.ts";
 import { addressFault, advertisedAddresses, type BrickAddresses } from "./advertised-addresses.ts";
 import { requireFree } from "./free-address-io.ts";
 import { beginJoining, endJoining, giveSpace } from "./joining-io.ts";
@@ -173,6 +176,7 @@ export async function establishIdentity(
         "run it with `endisk brick --data DIR`, or choose another folder for a new cluster";
       throw new BrickStartError("exists", `${folder} already holds brick ${known.number}: ${how}`);
     }
+    requireUnlocked(folder, known, options.recoveryKeyFile);
     const secret = readSecret(folder);
     if (secret === null) {
       throw new BrickStartError("invalid", `${join(folder, secretFileName)} is missing`);
@@ -189,16 +193,24 @@ export async function establishIdentity(
   const secretPath = join(folder, secretFileName);
   // Reuse a secret that an interrupted `init` left behind. A joining brick gets its cluster's
   // secret instead.
-  const isGiven = options.join === null && readSecret(folder) !== null;
+  const isGiven =
+    options.join === null && secretFolderOf(folder) === folder && readSecret(folder) !== null;
+  if (existsSync(join(folder, sealedKeysFileName)) && existsSync(join(folder, "store"))) {
+    const how = "restore that file, or give an empty folder";
+    const why = `${folder} has a brick's data and keys, but no ${identityFileName}`;
+    throw new BrickStartError("exists", `${why}: ${how}`);
+  }
   let isWritten = false;
   try {
-    const { identity, secret } = options.join === null ? begin(options) : await joinOne(options);
+    const { identity, ...granted } =
+      options.join === null ? begin(options) : await joinOne(options);
     giveSpace(folder);
     // Secret first, then identity: a folder with an identity always has its secret.
+    rmSync(join(folder, sealedKeysFileName), { force: true });
     if (!isGiven) {
       rmSync(secretPath, { force: true });
       isWritten = true;
-      writeSecret(folder, secret);
+      storeFirstSecret(folder, identity, granted);
     }
     writeIdentity(folder, identity);
     rememberCluster(addressHere(identity.api), folder);
@@ -209,9 +221,20 @@ export async function establishIdentity(
     // A joining brick keeps its saved uuid for the retry: the cluster may know it already.
     if (options.join === null) endJoining(folder);
     const isMade = existsSync(join(folder, identityFileName));
-    if (isWritten && !isMade) rmSync(secretPath, { force: true });
+    if (isWritten && !isMade) {
+      for (const name of [secretFileName, sealedKeysFileName]) {
+        rmSync(join(folder, name), { force: true });
+      }
+    }
     throw error;
   }
+}
+
+/** @throws BrickStartError if neither this machine nor the file has what opens the folder. */
+export function requireUnlocked(folder: string, brick: BrickIdentity, file: string | undefined) {
+  if (unlockFolder(folder, brick, []) || unlockFolder(folder, brick, readRecoveryKeys(file)))
+    return;
+  throw lockedError(folder, file !== undefined);
 }
 
 export function noBrickIn(folder: string): BrickStartError {
@@ -320,17 +343,22 @@ function requireUsable(addresses: BrickAddresses): void {
   if (fault !== null) throw new BrickStartError("invalid", fault);
 }
 
-function begin(options: BrickOptions): { identity: BrickIdentity; secret: Buffer } {
+/** A new brick, with the secret and the feature level of its cluster. */
+interface Admitted {
+  readonly identity: BrickIdentity;
+  readonly secret: Buffer;
+  readonly level: number;
+}
+
+function begin(options: BrickOptions): Admitted {
   const brick = newBrick(options);
   const { uuid } = beginJoining(options.dataFolder);
   const clusterId = randomBytes(16).toString("hex");
   const identity = { ...brick, clusterId, number: 1, uuid, origin: "init" as const, peers: [] };
-  return { identity, secret: makeSecret() };
+  return { identity, secret: makeSecret(), level: ownLevels.newest };
 }
 
-async function joinOne(
-  options: BrickOptions,
-): Promise<{ identity: BrickIdentity; secret: Buffer }> {
+async function joinOne(options: BrickOptions): Promise<Admitted> {
   const { address, token: given, spare, witness } = options.join!;
   const token = "file" in given ? readJoinToken(given.file) : given;
   const brick = { ...newBrick(options), ...(spare && { spare }), ...(witness && { witness }) };
@@ -353,10 +381,11 @@ async function joinOne(
       levels: { oldest: ownLevels.oldest, newest: ownLevels.newest },
     });
     if (reply.ok) {
-      const { clusterId, number, secret, peers } = reply.value;
+      const { clusterId, number, secret, level = 1, peers } = reply.value;
       const role = witness ? "a witness" : `offering ${sizeText(brick.capacityBytes)}`;
       options.log(`joined cluster ${clusterId} as brick ${number}, ${role}`, "info");
-      return { identity: { ...brick, clusterId, number, uuid, origin: "join", peers }, secret };
+      const identity = { ...brick, clusterId, number, uuid, origin: "join" as const, peers };
+      return { identity, secret, level };
     }
     const { code, message } = reply.fault;
     const isRefused = code !== "unavailable" && code !== "failed";

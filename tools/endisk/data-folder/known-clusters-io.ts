@@ -2,9 +2,9 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
 
-/** What this user's bricks remember outside their data folders. It has no secrets. */
+/** What this user's bricks remember outside their data folders. */
 export function stateFolder(): string {
-  return join(process.env.XDG_STATE_HOME ?? join(homedir(), ".local", "state"), "endisk");
+  return join(process.env.XDG_STATE_HOME || join(homedir(), ".local", "state"), "endisk");
 }
 
 /** It has one file for each API address, which holds the path of that brick's data folder. */

@@ -24,9 +24,13 @@ export function clusterData(folder: string, clusterId: string, apiAddresses: rea
   return { "cluster-id": clusterId, "cluster.secret": secret, api: apiAddresses.join() };
 }
 
+export function secretIn(data: StoredData["data"]): Buffer {
+  return Buffer.from(data["cluster.secret"] ?? "", "hex");
+}
+
 /** An admin's client of the cluster that the Secret's content names. */
 export function clientOf(data: StoredData["data"], { machine }: BrickOptions): Api {
-  const secret = Buffer.from(data["cluster.secret"] ?? "", "hex");
+  const secret = secretIn(data);
   return apiClient({ addresses: data.api?.split(",") ?? [], secret, by: `the pod on ${machine}` });
 }
 

@@ -30,9 +30,12 @@ import {
 } from "../data-folder/brick-identity-io.ts";
 import { namesIn } from "../data-folder/index-link-io.ts";
 import { stateFolder } from "../data-folder/known-clusters-io.ts";
+import { lockedError, unlockFolder } from "../keys/locked-folder-io.ts";
+import { readRecoveryKeys } from "../keys/recovery-key-io.ts";
+import { recoveryKeyOf } from "../keys/sealed-keys.ts";
 import { storeFolderName } from "../server/start-space-io.ts";
 import { requireEmpty } from "../setup/folders-io.ts";
-import { clientOf, clusterData, namesOf, valueOrThrow } from "./cluster-secret.ts";
+import { clientOf, clusterData, namesOf, secretIn, valueOrThrow } from "./cluster-secret.ts";
 import { changeData, getData, type StoredData } from "./stored-data-io.ts";
 import { areComplete, brickGroups } from "./workloads-io.ts";
 
@@ -40,7 +43,7 @@ import { areComplete, brickGroups } from "./workloads-io.ts";
  * The bricks of a release start at once, with the same options, and must end in one cluster. They
  * agree through a Secret, which they change only by compare-and-set.
  *
- * - A brick with data asks only for its zone, and starts even if the API server is down.
+ * - A brick with data and keys asks only for its zone, and starts even if the API server is down.
  * - If the Secret names a cluster, an empty brick joins it.
  * - If it names none, it may have been deleted while bricks with data are still starting. So each
  *   empty brick reports itself there, and none founds a cluster before all have reported.
@@ -65,6 +68,7 @@ export async function bootstrapInKubernetes(given: BrickOptions, name: string) {
   if (known === null) requireEmpty(folder);
   else if (!isCandidate(folder, known)) {
     requireSameRole(folder, known, given.bootstrap!);
+    await unlockInPod(given, name, known);
     recordBrick(given, known);
     const zoned = await Promise.race([withZone(given).catch(() => null), sleep(zoneWaitMsMax)]);
     if (!zoned) log("its node's labels cannot be read, so it keeps its failure domain", "warn");
@@ -87,6 +91,23 @@ export async function bootstrapInKubernetes(given: BrickOptions, name: string) {
     }
     if (outcome !== logged) log(`the new brick waits: ${printable(outcome)}`, "warn");
     logged = outcome;
+  }
+}
+
+/** A node that was reinstalled, or has got another's disk, finds the recovery key in the Secret. */
+async function unlockInPod(options: BrickOptions, name: string, brick: BrickIdentity) {
+  const { dataFolder: folder, recoveryKeyFile, log } = options;
+  for (let logged = ""; !unlockFolder(folder, brick, []); await sleep(retryEveryMs)) {
+    if (unlockFolder(folder, brick, readRecoveryKeys(recoveryKeyFile))) return;
+    let fault = lockedError(folder, recoveryKeyFile !== undefined).message;
+    try {
+      const { data } = await getData("Secret", namesOf(name).clusterSecret);
+      if (unlockFolder(folder, brick, [recoveryKeyOf(secretIn(data))])) return;
+    } catch (error) {
+      fault = failureOf(error).text;
+    }
+    if (fault !== logged) log(`the brick waits for its keys: ${printable(fault)}`, "warn");
+    logged = fault;
   }
 }
 

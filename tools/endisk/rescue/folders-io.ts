@@ -1,16 +1,18 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { logFolder } from "../../../brick/log/segment-files.ts";
-import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import type { StoreIdentity } from "../../../brick/store/store-open.ts";
 import { superblockPaths } from "../../../brick/store/superblock.ts";
+import { secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { brickNumbersUnder } from "../client/find-cluster-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { indexFault, readIndexLink } from "../data-folder/index-link-io.ts";
-import { masterKeyFileName, parseMasterKey } from "../server/master-key-io.ts";
+import { hasKeysOfAnother, ifReadable } from "../keys/key-folder-io.ts";
+import { openSealed } from "../keys/locked-folder-io.ts";
+import { masterKeyIn } from "../server/master-key-io.ts";
 import { keepStopped, pidFileIn } from "../server/pid-file-io.ts";
 import { storeFolderName } from "../server/start-space-io.ts";
 import { RealStoppedFiles } from "./stopped-files-io.ts";
@@ -28,7 +30,11 @@ export interface RescueFolder {
  * Opens the bricks in the given folders, each of which may be a brick's data folder, a folder of
  * `endisk up`, or a bare store. No brick can start there while this process runs.
  */
-export function openFolders(given: readonly string[], workFolder: string): RescueFolder[] {
+export function openFolders(
+  given: readonly string[],
+  workFolder: string,
+  recoveryKeys: readonly Buffer[],
+): RescueFolder[] {
   const bricks = [...new Set(given.flatMap(bricksIn))];
   return bricks.map((path, at) => {
     const store = join(path, storeFolderName);
@@ -39,7 +45,7 @@ export function openFolders(given: readonly string[], workFolder: string): Rescu
       path,
       files: new RealStoppedFiles(folder, join(workFolder, String(at)), indexFolderOf(folder)),
       identity: identityIn(path),
-      masterKey: masterKeyIn(path),
+      masterKey: masterKeyFor(path, recoveryKeys),
     };
   });
 }
@@ -91,8 +97,12 @@ function identityIn(path: string): StoreIdentity | null {
   }
 }
 
-/** Reads the master key without checking permissions, which copying a folder may change. */
-function masterKeyIn(path: string): Buffer | null {
-  const bytes = readPlainFile(join(path, masterKeyFileName));
-  return bytes && parseMasterKey(bytes);
+/**
+ * The machine's keys count only for the folder that they were stored for. So a rescue from a copy
+ * shows, on any machine, what that copy and the given keys open.
+ */
+function masterKeyFor(path: string, recoveryKeys: readonly Buffer[]): Buffer | null {
+  const onMachine = () => (hasKeysOfAnother(path) ? null : masterKeyIn(secretFolderOf(path)));
+  const sealed = () => (recoveryKeys.length > 0 ? openSealed(path, recoveryKeys) : null);
+  return masterKeyIn(path) ?? sealed()?.masterKey ?? ifReadable(onMachine);
 }

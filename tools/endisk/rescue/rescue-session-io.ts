@@ -24,41 +24,43 @@ export interface PastChoice {
   readonly at?: string | undefined;
 }
 
+/** The keys that the operator supplies. */
+export interface GivenKeys {
+  readonly masterKeys: readonly Buffer[];
+  readonly recoveryKeys: readonly Buffer[];
+}
+
 /** The opened brick folders of one run of `endisk rescue`. */
 export class RescueSession {
   readonly folders: readonly FolderSummary[];
   readonly bricks: StoppedBricks;
   readonly #opened: readonly RescueFolder[];
-  readonly #masterKeys: readonly Buffer[];
+  readonly #keys: GivenKeys;
 
-  /** `masterKeys` are keys that the operator supplies in addition to those in the folders. */
-  static async open(
-    given: readonly string[],
-    masterKeys: readonly Buffer[],
-  ): Promise<RescueSession> {
+  static async open(given: readonly string[], keys: GivenKeys): Promise<RescueSession> {
     requireOutside(tmpdir(), given, "TMPDIR");
     const workFolder = mkdtempSync(join(tmpdir(), "endisk-rescue-"));
     process.on("exit", () => rmSync(workFolder, { recursive: true, force: true }));
-    const opened = openFolders(given, workFolder);
+    const opened = openFolders(given, workFolder, keys.recoveryKeys);
     const bricks = await StoppedBricks.open({ log: () => {} }, opened);
     const folders: FolderSummary[] = [];
     for (const [at, store] of bricks.opened.entries()) {
       folders.push(await summary(opened[at]!, store, bricks.known[at]!));
     }
     refuseMixture(bricks, folders);
-    return new RescueSession(folders, bricks, opened, masterKeys);
+    return new RescueSession(folders, bricks, opened, keys);
   }
 
   private constructor(
     folders: readonly FolderSummary[],
     bricks: StoppedBricks,
     opened: readonly RescueFolder[],
-    masterKeys: readonly Buffer[],
+    keys: GivenKeys,
   ) {
     this.folders = folders;
     this.bricks = bricks;
     this.#opened = opened;
-    this.#masterKeys = masterKeys;
+    this.#keys = keys;
   }
 
   /** The time of the latest write by any of the bricks. */
@@ -128,7 +130,7 @@ export class RescueSession {
   async #findCipher(record: VolumeRecord): Promise<VolumeCipher | null> {
     const own = this.#opened.flatMap(({ masterKey }) => (masterKey === null ? [] : [masterKey]));
     const stores = this.#opened.map(({ files }) => files);
-    const keys = [...this.#masterKeys, ...own];
+    const keys = [...this.#keys.masterKeys, ...own];
     const found = await findCipher(record, this.bricks.state.clusterId, stores, keys);
     if (found.ok) return found.cipher;
     const what = `volume ${record.name} is encrypted`;
@@ -136,17 +138,22 @@ export class RescueSession {
       const how = "no folder has its key: add the folder of another brick";
       throw new CommandError(exitCode.refused, `${what}, and ${how}`);
     }
-    const how =
-      this.#masterKeys.length === 0
-        ? "give the file with the brick's master key as --master-key-file"
-        : "the key in --master-key-file is not that of one of these bricks";
-    throw new CommandError(exitCode.refused, `${what}: ${how}`);
+    throw new CommandError(exitCode.refused, `${what}: ${missingKeyText(this.#keys)}`);
   }
 
   async close(): Promise<void> {
     await this.bricks.close();
     for (const { files } of this.#opened) await files.close();
   }
+}
+
+function missingKeyText({ masterKeys, recoveryKeys }: GivenKeys): string {
+  if (masterKeys.length > 0)
+    return "the key in --master-key-file is not that of one of these bricks";
+  const own = "a brick that ran with --master-key-file needs that option here too";
+  return recoveryKeys.length > 0
+    ? `the recovery key opens none of these folders; a rotation replaces it, and ${own}`
+    : `give the cluster's recovery key as --recovery-key-file; ${own}`;
 }
 
 /** Refuses a folder that lies inside one that is being rescued. */

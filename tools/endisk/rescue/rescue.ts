@@ -6,6 +6,7 @@ import { openAuthority } from "../../../iscsi/login/open-authority.ts";
 import { startPortal } from "../../../iscsi/portal.ts";
 import { exitCode } from "../../exit-codes.ts";
 import { sayLine, sayNote } from "../command-line/output-io.ts";
+import { readRecoveryKeys } from "../keys/recovery-key-io.ts";
 import { masterKeyOf } from "../server/master-key-io.ts";
 import { checkDestination, refuseOwnInput, writeDisk } from "../transfer/destination-io.ts";
 import type { Destination } from "../transfer/destination-options.ts";
@@ -36,6 +37,7 @@ export interface RescueSources {
   /** Data directories of stopped bricks, or of `endisk up`. */
   readonly data: readonly string[];
   readonly masterKeyFiles: readonly string[];
+  readonly recoveryKeyFile: string | undefined;
   readonly json: boolean;
 }
 
@@ -53,18 +55,20 @@ let onStop = (): void => process.exit(exitCode.failed);
 
 /** Recovers one volume, or lists all volumes if `wish` is null. */
 export async function rescue(
-  { data, masterKeyFiles, json }: RescueSources,
+  { data, masterKeyFiles, recoveryKeyFile, json }: RescueSources,
   wish: RescueRequest | null,
 ): Promise<void> {
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => onStop());
   const target = wish?.target;
   if (target !== undefined && "to" in target) {
     for (const key of masterKeyFiles) refuseOwnInput(target.to, key, "the master key file");
+    if (recoveryKeyFile) refuseOwnInput(target.to, recoveryKeyFile, "the recovery key file");
     await checkDestination(target.to);
     if (target.to.file !== "-") requireOutside(dirname(target.to.file), data, "--to");
   }
-  const keys = masterKeyFiles.map((file) => masterKeyOf("", "", file).bytes);
-  const session = await RescueSession.open(data, keys);
+  const masterKeys = masterKeyFiles.map((file) => masterKeyOf("", "", file).bytes);
+  const recoveryKeys = readRecoveryKeys(recoveryKeyFile);
+  const session = await RescueSession.open(data, { masterKeys, recoveryKeys });
   if (wish === null) await list(session, json);
   else {
     for (const { folder, refusal } of session.folders) {

@@ -17,7 +17,6 @@ import { StoreOpenError } from "../../../brick/store/store-open.ts";
 import { healthInput } from "../../../control/api/admin/cluster-status.ts";
 import { ClusterWatch } from "../../../control/api/admin/cluster-watch.ts";
 import type { ApiFront } from "../../../control/api/api-front-io.ts";
-import { openSecrets } from "../../../control/api/api-secret-io.ts";
 import { startApiServer } from "../../../control/api/api-server-io.ts";
 import { joiningAt } from "../../../control/api/bricks/joining.ts";
 import { attachingAt } from "../../../control/api/hosts/attaching.ts";
@@ -58,6 +57,7 @@ import { holdIndex } from "../data-folder/index-folder-io.ts";
 import { namesIn } from "../data-folder/index-link-io.ts";
 import { deviceClassOf } from "../disk-health/device-class.ts";
 import { diskHealthReader } from "../disk-health/health-file-io.ts";
+import { KeyKeeper } from "../keys/locked-folder-io.ts";
 import { settleCompiler } from "../runtime/compiler-settings.ts";
 import { fileSystemIdOf, ownMachine } from "../runtime/machine-io.ts";
 import { replaceProcess } from "../runtime/memory-exec-io.ts";
@@ -204,15 +204,16 @@ async function openFolder(options: BrickOptions) {
   if (masterKeyFile !== null) masterKeyOf(dataFolder, storeFolder, masterKeyFile);
   releaseSpareInodes(dataFolder);
   const establish = () => establishIdentity(options);
-  const { identity, secret } = await withStartSpace(dataFolder, log, establish);
-  const secrets = openSecrets(dataFolder, secret);
+  const { identity } = await withStartSpace(dataFolder, log, establish);
+  const keys = new KeyKeeper(options, identity);
   if (identity.begun && namesIn(storeFolder).length === 0) {
     const lost = `${storeFolder} is empty, but brick ${identity.number} has stored data there`;
     throw new BrickStartError("invalid", `${lost}: mount it, or replace the brick by a new one`);
   }
   const indexRequest = { storeFolder, wanted: options.indexFolder ?? null, brick: identity, log };
   const index = await withStartSpace(dataFolder, log, () => holdIndex(indexRequest));
-  return { identity, secrets, heldFolder: holdFolder(dataFolder).path, storeFolder, index };
+  const heldFolder = holdFolder(dataFolder).path;
+  return { identity, keys, secrets: keys.secrets, heldFolder, storeFolder, index };
 }
 
 type PeerNetwork = ReturnType<typeof peerNetworkOf>;
@@ -264,7 +265,7 @@ async function openNode(
   >,
 ): Promise<BrickNode> {
   const { dataFolder, masterKeyFile, memoryBytes, log } = options;
-  const { identity, secrets, heldFolder, storeFolder, index } = folder;
+  const { identity, keys, secrets, heldFolder, storeFolder, index } = folder;
   const { clusterId, number: self, uuid } = identity;
   const { network } = peers;
   const parts = memoryParts(memoryBytes);
@@ -286,6 +287,7 @@ async function openNode(
     onState: (state) => {
       wiring.onState?.(state);
       keepIdentity(state, ownBoot);
+      keys.onState(state);
     },
     self,
     build: buildVersion,
@@ -313,6 +315,7 @@ async function openNode(
     backupWorker: new WorkerProcess(join(heldFolder, backupCacheName), log),
     onStoreOpen: async (boot) => {
       ownBoot = boot;
+      await withStartSpace(dataFolder, log, () => keys.renewSealed());
       if (index !== null) await withStartSpace(dataFolder, log, index.renewMark);
       if (!identity.begun) markBegun(heldFolder, identity);
       await peers.listen(boot);

@@ -4,10 +4,14 @@ import { join } from "node:path";
 import { keysFolder } from "../../../brick/crypt/key-file.ts";
 import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
 import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
+import { secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 
-/** Loads the master key, which encrypts a brick's volume keys, or creates it at the first start. */
+/**
+ * Loads the master key, which encrypts a brick's volume keys, or creates it at the first start. It
+ * lies beside the cluster's secret.
+ */
 
 export const masterKeyFileName = "master.key";
 
@@ -23,13 +27,14 @@ export function masterKeyOf(
   given: string | null,
 ): MasterKey {
   if (given !== null) return readMasterKey(given, "--master-key-file ");
-  const path = join(dataFolder, masterKeyFileName);
+  const inFolder = join(dataFolder, masterKeyFileName);
+  const path = isThere(inFolder) ? inFolder : join(secretFolderOf(dataFolder), masterKeyFileName);
   if (isThere(path)) return readMasterKey(path, "");
   if (hasKeys(join(storeFolder, keysFolder))) {
     const why = `${path} is missing, but ${join(storeFolder, keysFolder)} has keys`;
     throw new BrickStartError(
       "invalid",
-      `${why}: give the file they are sealed with as --master-key-file`,
+      `${why}: give the file they are sealed with as --master-key-file, or see docs/guides/keys.md`,
     );
   }
   makeMasterKey(path);
@@ -51,8 +56,14 @@ function readMasterKey(path: string, option: string): MasterKey {
   return { bytes, path };
 }
 
+/** Reads a folder's master key without checking its mode, which copying a folder may change. */
+export function masterKeyIn(folder: string): Buffer | null {
+  const bytes = readPlainFile(join(folder, masterKeyFileName));
+  return bytes && parseMasterKey(bytes);
+}
+
 /** Accepts 32 raw bytes, or 64 hex digits with an optional line end; else returns null. */
-export function parseMasterKey(content: Buffer): Buffer | null {
+function parseMasterKey(content: Buffer): Buffer | null {
   if (content.length === masterKeyBytes) return content;
   const text = content.toString("latin1");
   return /^[0-9a-fA-F]{64}\r?\n?$/.test(text) ? Buffer.from(text.slice(0, 64), "hex") : null;

@@ -62,8 +62,9 @@ test("each option of setup changes a brick that exists, or is refused", async ()
     spare: [true, /only a new brick can become a spare/],
     witness: [true, /only a new brick can become a witness/],
   };
-  // These two name the cluster, and setup refuses a brick of another one.
-  assert.deepEqual(optionsOf(addSetup), ["join", "tokenFile", ...Object.keys(outcomes)]);
+  // These name the cluster, and setup refuses a brick of another one.
+  const naming = ["join", "tokenFile", "recoveryKeyFile"];
+  assert.deepEqual(optionsOf(addSetup), [...naming, ...Object.keys(outcomes)]);
   for (const [name, [value, outcome]] of Object.entries(outcomes)) {
     const ended = setUp(await newBrick(), { [name]: value });
     assert.match(await ended.then(JSON.stringify, String), outcome);
@@ -129,7 +130,7 @@ test("another spelling of a size or an address is no change", async () => {
 test("setup adopts a brick only from root or the service's user", async () => {
   const folder = await newBrick();
   const uid = process.getuid!() || 4321;
-  fs.chownSync(join(folder, "cluster.secret"), uid, -1);
+  fs.lchownSync(join(folder, "cluster.secret"), uid, -1);
   requireTrustedOwner(folder, uid);
   assert.throws(() => requireTrustedOwner(folder, uid + 1), /chown -R endisk:/);
 });

@@ -1,6 +1,6 @@
 import { chmodSync, chownSync, lstatSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { secretFileName } from "../../../control/api/api-secret-io.ts";
+import { secretFileName, secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { listText } from "../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { missingBrickText } from "../../linux/installed-bricks-io.ts";
@@ -8,6 +8,7 @@ import { UsageError } from "../command-line/options.ts";
 import { identityFileName, readIdentity } from "../data-folder/brick-identity-io.ts";
 import { requireTrustedParents } from "../data-folder/folder-owner-io.ts";
 import { joiningFileName } from "../data-folder/joining-io.ts";
+import { sealedKeysFileName } from "../keys/sealed-keys.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
 
 /** `endisk setup` gives whole folders to another user, so it takes only those that are free. */
@@ -16,6 +17,7 @@ import { shellWord } from "../runtime/program-path-io.ts";
 const harmlessNames = new Set([
   ...["lost+found", "brick.pid"],
   ...[joiningFileName, secretFileName, `${identityFileName}.new`],
+  ...[sealedKeysFileName, `${sealedKeysFileName}.new`],
 ]);
 /** The brick's unit hides these, by ProtectHome and PrivateTmp. */
 const hiddenFolders = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
@@ -68,7 +70,8 @@ export function claimFolder(folder: string): void {
   for (const name of readdirSync(folder).filter((found) => found !== "lost+found")) {
     const path = join(folder, name);
     const file = lstatSync(path);
-    if (file.isFile() && file.uid === 0 && file.nlink === 1) continue;
+    const isLinkToKeys = name === secretFileName && secretFolderOf(folder) !== folder;
+    if ((file.isFile() || isLinkToKeys) && file.uid === 0 && file.nlink === 1) continue;
     throw new CommandError(
       exitCode.conflict,
       `${path} was not left by an earlier setup: remove it`,

@@ -24,8 +24,9 @@ export async function requirePackage(): Promise<void> {
   throw new UsageError(`setup needs systemd and END's Debian package; without them, ${others}`);
 }
 
-export async function serviceUid(): Promise<number> {
-  return Number(await outputOf(runProgram, "id", ["-u", user]));
+export async function serviceUser(): Promise<{ uid: number; gid: number }> {
+  const idOf = async (option: string) => Number(await outputOf(runProgram, "id", [option, user]));
+  return { uid: await idOf("-u"), gid: await idOf("-g") };
 }
 
 /** Starts the brick now and at every boot. It does not wait. Harmless if the brick runs. */
@@ -34,7 +35,7 @@ export async function installBrick(folder: string): Promise<void> {
   if (holder !== null && (await stateOf(folder)) === "stopped") {
     throw new CommandError(exitCode.inUse, `${folder} is in use by ${holder}: stop it first`);
   }
-  const uid = await serviceUid();
+  const { uid } = await serviceUser();
   // chown changes the folder itself last, so an interrupted run is repeated.
   if (statSync(folder).uid !== uid) {
     chmodSync(folder, 0o700);

@@ -18,6 +18,7 @@ import { defaultPorts } from "./addresses-io.ts";
 export interface SetupOptions {
   join?: string;
   tokenFile?: string;
+  recoveryKeyFile?: string;
   address?: string;
   portal?: string;
   capacity?: string;

@@ -11,6 +11,7 @@ import { syncFolder } from "../../linux/durable-files-io.ts";
 import { HeldName } from "../../linux/held-name-io.ts";
 import { failureOf } from "../command-line/failure.ts";
 import { UsageError } from "../command-line/options.ts";
+import { sealedKeysFileName } from "../keys/sealed-keys.ts";
 import { masterKeyFileName } from "../server/master-key-io.ts";
 import { copyChecked } from "./checked-copy-io.ts";
 import type { Destination } from "./destination-options.ts";
@@ -56,7 +57,7 @@ export async function checkDestination({ file, format, overwrite }: Destination)
   if (format !== "raw") await requireQemuImg();
   if (kind === "new") checkFolderOf(file);
   if (kind === "new" || kind === "stream") return kind;
-  if ([secretFileName, masterKeyFileName].includes(basename(file))) {
+  if ([secretFileName, masterKeyFileName, sealedKeysFileName].includes(basename(file))) {
     refuseExisting(file, "it may be a key of a brick; choose another name");
   }
   if (!overwrite)

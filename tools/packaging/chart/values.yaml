@@ -43,11 +43,12 @@ bricks:
   subnets: { peer: "", portal: "" }
   # Ports of the first folder's brick, on the node's address. Each further one takes the next.
   ports: { portal: 3260, api: 3280, peer: 3320 }
-  # Where each node records which folders have bricks, so that a disk that is not mounted is not
-  # taken for a new one. It must survive a reboot, and must not lie on one of those disks.
+  # Where each node keeps its bricks' keys, and records which folders have bricks, so that a disk
+  # that is not mounted is not taken for a new one.
+  # It must survive a reboot, and must not lie on one of those disks.
   stateDir: /var/lib/endisk
   # A Secret whose key master.key, 64 hex digits, encrypts the keys of volumes. Set it before the
-  # first start, and keep a copy. Empty: each brick keeps a master key in its folder.
+  # first start, and keep a copy. Empty: each brick keeps a master key in stateDir.
   masterKeySecret: ""
   # A node can give itself any label but those that begin with node-restriction.kubernetes.io/.
   # Select by one of these, here and for the controller, unless you trust all nodes.

@@ -26,7 +26,7 @@ services:
         source: ${FOLDER}
         target: ${FOLDER}
         bind: { create_host_path: false }
-      # It records that the folder has a brick, for the day when the disk is not mounted.
+      # It has the brick's keys, and a record of it for the day when the disk is not mounted.
       - /var/lib/endisk:/var/lib/endisk
     read_only: true
     cap_drop: [ALL]

@@ -20,7 +20,9 @@ services:
       - 127.0.0.1:3280-3282:3280-3282
     volumes:
       - data:/data
+      - keys:/var/lib/endisk
     cap_drop: [ALL]
     stop_grace_period: 1m
 volumes:
   data:
+  keys:

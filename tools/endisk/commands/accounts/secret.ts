@@ -3,8 +3,11 @@ import type { Command } from "commander";
 import type { ReplyOf } from "../../../../control/api/client/api-call.ts";
 import { bricksText } from "../../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { secretInForce } from "../../client/secret-in-force-io.ts";
 import { brickNumberSchema, parseOption } from "../../command-line/options.ts";
 import { showProgress } from "../../command-line/screen-io.ts";
+import { recoveryKeyNotice } from "../../keys/recovery-key-io.ts";
+import { recoveryKeyText } from "../../keys/sealed-keys.ts";
 import { type AdminOptions, ask, askPatiently, print, withClusterOptions } from "../admin.ts";
 import { noteOnInterrupt } from "../wait-for-job.ts";
 
@@ -17,7 +20,7 @@ const refusalsMax = 8;
 const help = `
 Rotate the secret after a brick was removed, or a disk or a copy of cluster.secret got into other
 hands. Hosts are served meanwhile. Unused login links and join tokens end, and copies of
-cluster.secret on other machines must be made again.
+cluster.secret on other machines must be made again. The recovery key changes too.
 
 Anybody who had the secret could make API tokens. These keep working, so that no program breaks, and
 the command names them. --revoke-tokens ends them.
@@ -25,7 +28,7 @@ the command names them. --revoke-tokens ends them.
 A brick that is left out returns once you copy cluster.secret from a running brick into its folder.`;
 
 const notTakenBack =
-  "An old folder still has its data, volume keys, CHAP secrets, site secrets, TLS key and repository credentials. If one is in other hands, replace those too.";
+  "An old folder with its keys still has its data, volume keys, CHAP secrets, site secrets, TLS key and repository credentials. If one is in other hands, replace those too.";
 
 export function addSecret(endisk: Command): void {
   const secret = endisk.command("secret").description("Manage the cluster's secret");
@@ -47,13 +50,22 @@ export function addSecret(endisk: Command): void {
         stopNoting();
         showProgress(null);
       });
-      print(options, ended, () => rotatedText(begun, ended));
+      const notice = options.json ? "" : recoveryKeyNotice(await secretInForce(options));
+      print(options, ended, () => `${rotatedText(begun, ended)}\n${notice}`);
     });
   withClusterOptions(
     secret.command("status").description("Show when the cluster's secret was last rotated"),
   ).action(async (options: AdminOptions) => {
     const found = await ask(options, "GET /v1/secret");
     print(options, found, () => statusText(found));
+  });
+  withClusterOptions(
+    secret
+      .command("recovery-key")
+      .description("Print the key that opens the bricks' data folders on another machine"),
+  ).action(async (options: AdminOptions) => {
+    const recoveryKey = recoveryKeyText(await secretInForce(options));
+    print(options, { recoveryKey }, () => recoveryKey);
   });
 }
 

@@ -48,6 +48,7 @@ import {
   readIdentity,
 } from "../../data-folder/brick-identity-io.ts";
 import { requireOwnFolder } from "../../data-folder/folder-owner-io.ts";
+import { recoveryKeyOption } from "../../keys/recovery-key-io.ts";
 import { saveCompiledCode } from "../../runtime/compiled-code-io.js";
 import { beginWithin } from "../../runtime/memory-exec-io.ts";
 import { StopDeadline } from "../../runtime/stop-deadline-io.ts";
@@ -79,6 +80,7 @@ export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   deviceClass?: string;
   machine?: string;
   masterKeyFile?: string;
+  recoveryKeyFile?: string;
   peer?: string[];
   peerEncryption?: string;
   logLevel?: string;
@@ -176,6 +178,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     init: false,
     ...(bootstrap && { bootstrap }),
     masterKeyFile: given.masterKeyFile ?? null,
+    recoveryKeyFile: given.recoveryKeyFile,
     ...switchableLog(logLevel, (line, level) => sayLine(logText(line, level), process.stderr)),
   };
 }
@@ -247,6 +250,7 @@ export function addBrick(endisk: Command): void {
       "--master-key-file <FILE>",
       "file with the key (32 bytes or 64 hex digits) that encrypts volume keys (default: the brick makes its own)",
     )
+    .option(...recoveryKeyOption)
     .option(
       "--machine <NAME>",
       "its machine, where END cannot tell, as in LXC; repeat it at every start",

@@ -2,6 +2,7 @@ import { mkdirSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../../brick/rpc/address.ts";
+import { readSecret } from "../../../../control/api/api-secret-io.ts";
 import { blockedAmong } from "../../../../control/api/blocked-ports-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../../control/api/join-token.ts";
 import { classProblems } from "../../../../control/health/bricks/disk-problems.ts";
@@ -25,6 +26,7 @@ import {
 } from "../../data-folder/brick-identity-io.ts";
 import { findingsText } from "../../doctor/findings.ts";
 import { examineMachine } from "../../doctor/machine-io.ts";
+import { recoveryKeyNotice } from "../../keys/recovery-key-io.ts";
 import { pidFileHolder, pidFileIn, takePidFile } from "../../server/pid-file-io.ts";
 import { requireSpace } from "../../server/start-space-io.ts";
 import {
@@ -44,11 +46,12 @@ import {
   requireReachable,
   requireTrustedOwner,
 } from "../../setup/folders-io.ts";
+import { adoptKeys, usePackageKeys } from "../../setup/keys-io.ts";
 import {
   installBrick,
   requireNotFailed,
   requirePackage,
-  serviceUid,
+  serviceUser,
   startFailure,
 } from "../../setup/service-io.ts";
 import {
@@ -96,7 +99,10 @@ export async function setUpMachine(given: readonly string[], options: SetupOptio
   const configuration = { path: configurationPath, text: textAt(configurationPath) };
   for (const folder of folders) refuseOverridden(options, folder, configuration);
   const old = folders.filter(hasBrick);
-  for (const folder of old) requireTrustedOwner(folder, await serviceUid());
+  const user = await serviceUser();
+  for (const folder of old) requireTrustedOwner(folder, user.uid);
+  usePackageKeys(user);
+  adoptKeys(old, options.recoveryKeyFile);
   const members = [...new Set([...otherBricks(), ...old])];
   if (options.spare && join === null && members.length === 0) {
     throw new UsageError("--spare belongs to --join HOST: a new cluster needs a brick with data");
@@ -373,6 +379,7 @@ async function sayResult(folders: readonly string[]): Promise<void> {
   if (machines > 2) sayLine("Next: endisk volume create NAME --size SIZE");
   if (machines > 1) return;
   await sayDashboard(data);
+  sayLine(`\n${recoveryKeyNotice(readSecret(data)!)}`);
   const { token } = await ask({ data }, "POST /v1/join-tokens", firstToken);
   const join = port === defaultPorts.api ? host : api;
   sayLine(`\nOn each further machine, within an hour:\n  endisk setup FOLDER... --join ${join}`);

@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import { withExamples } from "../../command-line/help.ts";
+import { recoveryKeyOption } from "../../keys/recovery-key-io.ts";
 import type { SetupOptions } from "../../setup/wishes.ts";
 import { deviceClassOption } from "./brick.ts";
 
@@ -12,6 +13,7 @@ export function addSetup(endisk: Command): void {
       "any machine of the cluster to join; without it, one is created",
     )
     .option("--token-file <FILE>", "file with the join token (default: ask for it)")
+    .option(...recoveryKeyOption)
     .option("--address <IP>", "the address at which other bricks reach this machine")
     .option("--portal <IP>", "the address at which hosts log in (default: the same)")
     .option("--capacity <SIZE>", "space that each brick offers (default: 80% of the free space)")

@@ -53,6 +53,7 @@ export interface UpCommandOptions extends ProxyOptions, SitePortOptions {
   volume?: string[];
   encrypt?: boolean;
   masterKeyFile?: string;
+  recoveryKeyFile?: string;
   peerEncryption?: string;
   logLevel?: string;
   restart: boolean;
@@ -79,6 +80,7 @@ export interface UpPlan {
   encrypt: boolean;
   /** The master key file that all bricks use. If null, each generates its own key. */
   masterKeyFile: string | null;
+  recoveryKeyFile: string | undefined;
   /** Whether to encrypt traffic between bricks. Null encrypts it except on loopback. */
   encryptPeers: boolean | null;
   logLevel: LogLevel | null;
@@ -117,6 +119,7 @@ export function upPlan(given: UpCommandOptions): UpPlan {
     isDefaultVolume: given.volume === undefined,
     encrypt: given.encrypt === true,
     masterKeyFile: given.masterKeyFile === undefined ? null : resolve(given.masterKeyFile),
+    recoveryKeyFile: given.recoveryKeyFile,
     encryptPeers: parseOptional("--peer-encryption", given.peerEncryption, switchSchema),
     logLevel: parseOptional("--log-level", given.logLevel, logLevelSchema),
     restart: given.restart,

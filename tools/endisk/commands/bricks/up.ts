@@ -34,6 +34,7 @@ import {
   establishIdentity,
   offeredBytes,
   readIdentity,
+  requireUnlocked,
 } from "../../data-folder/brick-identity-io.ts";
 import { requireOwnFolder } from "../../data-folder/folder-owner-io.ts";
 import { requireFree } from "../../data-folder/free-address-io.ts";
@@ -42,6 +43,7 @@ import {
   markNewCluster,
   unmarkNewCluster,
 } from "../../data-folder/new-cluster-io.ts";
+import { recoveryKeyNotice, recoveryKeyOption } from "../../keys/recovery-key-io.ts";
 import { endiskCommand, shellWord } from "../../runtime/program-path-io.ts";
 import { isNotYetThere } from "../../server/late-listener-io.ts";
 import { requireMachine } from "../../server/machine-needs-io.ts";
@@ -130,6 +132,7 @@ export function addUp(endisk: Command): void {
       "--master-key-file <FILE>",
       "file with the key (32 bytes or 64 hex digits) that encrypts volume keys (default: each brick makes its own)",
     )
+    .option(...recoveryKeyOption)
     .option(...peerEncryptionOption)
     .option(...logLevelOption)
     .option(...publicUrlOption)
@@ -159,11 +162,27 @@ async function up(plan: UpPlan): Promise<void> {
   for (const number of brickNumbers(plan)) requireOwnFolder(brickFolder(plan, number));
   if (plan.indexFolder !== null) requireOwnFolder(plan.indexFolder);
   await bricksGone(plan);
+  unlockBricks(plan);
   await checkFree(plan, newCount === 0);
   const { restart, memoryBytes } = plan;
   supervisor.begin({ restart, runtime: memoryRuntime(memoryBytes) });
   await run(plan, supervisor);
   process.exit(exitCode.done);
+}
+
+/** Throws only if all folders stay locked. That of a removed brick must not stop the others. */
+function unlockBricks(plan: UpPlan): void {
+  const old = brickNumbers(plan).filter((number) => !newBricks(plan).includes(number));
+  const errors = old.flatMap((number) => {
+    const folder = brickFolder(plan, number);
+    try {
+      requireUnlocked(folder, readIdentity(folder)!, plan.recoveryKeyFile);
+      return [];
+    } catch (error) {
+      return [error];
+    }
+  });
+  if (old.length > 0 && errors.length === old.length) throw errors[0];
 }
 
 /** Waits for bricks whose supervisor was killed: they may still be stopping. */
@@ -219,13 +238,14 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
       masterKeyFile: plan.masterKeyFile,
       log,
     };
-    await withStartSpace(first, log, () => {
+    const made = await withStartSpace(first, log, () => {
       markNewCluster(first);
       return establishIdentity(options);
     });
     say(
       `new cluster in ${resolve(plan.folder)}: ${counted(plan.brickCount, "brick")} of ${sizeText(capacityBytes)}`,
     );
+    for (const line of recoveryKeyNotice(made.secret).split("\n")) say(line);
   } else {
     say(`cluster in ${resolve(plan.folder)}: ${counted(plan.brickCount, "brick")}`);
   }

@@ -1,13 +1,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
+import { hasFeature } from "../../../../brick/rpc/feature-level.ts";
 import { hostsReturnMs } from "../../../../control/node/volume-users.ts";
 import { bricksText } from "../../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { secretInForce } from "../../client/secret-in-force-io.ts";
 import { withExamples } from "../../command-line/help.ts";
 import { parseOption } from "../../command-line/options.ts";
 import { sayLine } from "../../command-line/output-io.ts";
 import { durationSchema } from "../../command-line/time-options.ts";
-import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
+import { recoveryKeyNotice } from "../../keys/recovery-key-io.ts";
+import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 import {
   nextToUpgrade,
   outcomeText,
@@ -39,11 +42,18 @@ export function addUpgrade(endisk: Command): void {
     ["endisk upgrade --finish", "once you are content with the new build"],
   ).action(async (options: UpgradeOptions) => {
     if (!options.finish) return upgradeMachines(options);
-    await askAndPrint(options, "POST /v1/upgrade/finish", {}, ({ level, levelBefore }) =>
+    const finished = await ask(options, "POST /v1/upgrade/finish", {});
+    const { level, levelBefore } = finished;
+    const lines = [
       level > levelBefore
         ? `the feature level is ${level} now: builds that do not know it can no longer run`
         : `the feature level stays at ${level}: no brick that answers knows a newer one`,
-    );
+    ];
+    if (hasFeature({ level }, "keysApart") && !hasFeature({ level: levelBefore }, "keysApart")) {
+      const notice = recoveryKeyNotice(await secretInForce(options));
+      lines.push("The bricks move their keys off the data disks.", notice);
+    }
+    print(options, finished, () => lines.join("\n"));
   });
 }
 

@@ -1,0 +1,112 @@
+import { hash } from "node:crypto";
+import fs from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import {
+  nextSecretFileName,
+  readSecret,
+  secretFileName,
+  secretFolderOf,
+} from "../../../control/api/api-secret-io.ts";
+import { nearestExisting } from "../../linux/disks-io.ts";
+import { syncFolder } from "../../linux/durable-files-io.ts";
+import { isInImage } from "../bootstrap/container-io.ts";
+import { asOwnerNow } from "../data-folder/folder-owner-io.ts";
+import { stateFolder } from "../data-folder/known-clusters-io.ts";
+import { masterKeyFileName, masterKeyIn } from "../server/master-key-io.ts";
+import { writeKeyFile } from "./key-files-io.ts";
+import { type BrickKeys, recoveryKeyOf } from "./sealed-keys.ts";
+
+/**
+ * A disk that is sold, returned or stolen must open nothing. So a brick keeps the cluster's secret
+ * and its master key in a key folder, among the files of its machine.
+ */
+
+/** Where the package's unit has its key folders. */
+export const packageKeysRoot = "/var/lib/endisk-keys";
+
+/** The types of tmpfs, ramfs and overlayfs in statfs(2). */
+const volatileTypes = [0x01021994, 0x858458f6, 0x794c7630];
+
+export interface BrickName {
+  readonly clusterId: string;
+  readonly number: number;
+}
+
+function keysRoot(): string {
+  return resolve(process.env.ENDISK_KEYS || join(stateFolder(), "keys"));
+}
+
+/** A copy of a data folder gets a key folder of its own, or its rotation would hit the original. */
+export function keyFolderFor(dataFolder: string, { clusterId, number }: BrickName): string {
+  return join(keysRoot(), `${clusterId}-${number}-${placeOf(dataFolder)}`);
+}
+
+function placeOf(dataFolder: string): string {
+  return hash("sha256", fs.realpathSync(dataFolder)).slice(0, 16);
+}
+
+/** Whether the folder links to a key folder of its own brick. */
+export function hasOwnLink(dataFolder: string, { clusterId, number }: BrickName): boolean {
+  return basename(secretFolderOf(dataFolder)).startsWith(`${clusterId}-${number}-`);
+}
+
+/** Whether the folder's link leads to keys that were stored for a folder at another path. */
+export function hasKeysOfAnother(dataFolder: string): boolean {
+  const linked = secretFolderOf(dataFolder);
+  return linked !== dataFolder && !basename(linked).endsWith(placeOf(dataFolder));
+}
+
+/** Throws if a reboot or a new container would take the keys, and leave the data. */
+export function requireLasting(keyFolder: string, dataFolder: string): void {
+  const existing = nearestExisting(keyFolder);
+  if (fs.statSync(existing).dev === fs.statSync(dataFolder).dev) return;
+  if (!volatileTypes.includes(fs.statfsSync(existing).type) && !isInImage(existing)) return;
+  throw new Error(`${dirname(keyFolder)} would not outlive a reboot or a new container`);
+}
+
+/** Durable on return. It deletes no master key. */
+export function storeKeys(keyFolder: string, keys: BrickKeys): void {
+  const existing = nearestExisting(keyFolder);
+  const store = () => {
+    fs.mkdirSync(keyFolder, { recursive: true, mode: 0o700 });
+    // An earlier attempt may have made the key folder, and not synced its parent.
+    for (let made = keyFolder; made === keyFolder || made.length > existing.length; ) {
+      made = dirname(made);
+      syncFolder(made);
+    }
+    if (keys.masterKey !== null) writeKeyFile(join(keyFolder, masterKeyFileName), keys.masterKey);
+    writeKeyFile(join(keyFolder, secretFileName), keys.secret);
+    writeKeyFile(join(keyFolder, nextSecretFileName), keys.nextSecret);
+  };
+  if (keysRoot() === packageKeysRoot) asOwnerNow(packageKeysRoot, store);
+  else store();
+}
+
+/** The keys of a data folder, wherever they lie. Null if this machine lacks them. */
+export function readKeys(dataFolder: string): BrickKeys | null {
+  const secret = readSecret(dataFolder);
+  if (secret === null) return null;
+  const masterKey = masterKeyIn(dataFolder) ?? masterKeyIn(secretFolderOf(dataFolder));
+  return { secret, nextSecret: readSecret(dataFolder, nextSecretFileName), masterKey };
+}
+
+/** The cluster's recovery keys, as the bricks that run or ran on this machine know them. */
+export function machineRecoveryKeys(clusterId: string): Buffer[] {
+  const root = keysRoot();
+  const names = ifReadable(() => fs.readdirSync(root)) ?? [];
+  return names
+    .filter((name) => name.startsWith(`${clusterId}-`))
+    .flatMap((name) => ifReadable(() => readSecret(join(root, name))) ?? [])
+    .map(recoveryKeyOf);
+}
+
+/** Keys that are missing, or belong to another user, count as null. */
+export function ifReadable<Value>(read: () => Value): Value | null {
+  try {
+    return read();
+  } catch (error) {
+    const { code = "" } = error as NodeJS.ErrnoException;
+    if (["ENOENT", "ENOTDIR", "EACCES", "EFOREIGN"].includes(code)) return null;
+    throw error;
+  }
+}

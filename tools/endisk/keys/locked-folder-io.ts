@@ -1,0 +1,204 @@
+import fs from "node:fs";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { ClusterSecrets } from "../../../brick/crypt/cluster-secrets.ts";
+import { holdFolder } from "../../../brick/platform/linux/held-folder-io.ts";
+import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
+import type { Log } from "../../../brick/platform/log-levels.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
+import {
+  nextSecretFileName,
+  readSecret,
+  secretFileName,
+  secretFolderOf,
+  writeSecret,
+} from "../../../control/api/api-secret-io.ts";
+import { writeDurably } from "../../linux/durable-files-io.ts";
+import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
+import { asOwnerNow } from "../data-folder/folder-owner-io.ts";
+import { masterKeyFileName, masterKeyIn } from "../server/master-key-io.ts";
+import { shredding, writeKeyFile, writeLink } from "./key-files-io.ts";
+import {
+  type BrickName,
+  hasOwnLink,
+  ifReadable,
+  keyFolderFor,
+  machineRecoveryKeys,
+  readKeys,
+  requireLasting,
+  storeKeys,
+} from "./key-folder-io.ts";
+import {
+  type BrickKeys,
+  openKeys,
+  recoveryKeyOf,
+  sealedKeysFileName,
+  sealKeys,
+} from "./sealed-keys.ts";
+
+/**
+ * Takes the keys out of a data folder, and gives a folder its keys back on a machine that lacks
+ * them. `cluster.secret` in the data folder becomes a link into the key folder, so that commands
+ * find the secret whichever user runs them. Keys move in this order:
+ *
+ * 1. They are stored in the key folder.
+ * 2. Their sealed copy is stored in the data folder.
+ * 3. The link replaces the secret. Until here, the old files count.
+ * 4. The other old files are overwritten.
+ *
+ * So after a power cut the folder opens on its machine, and it opens elsewhere either by itself or
+ * with the recovery key. The next start repeats the steps.
+ */
+
+const retryEveryMs = 60_000;
+
+/** Whether the folder has left the layout of feature level 1, in which it holds its own keys. */
+export function isSealed(folder: string): boolean {
+  return sealedKeysIn(folder) !== null || ifReadable(() => secretFolderOf(folder)) !== folder;
+}
+
+function sealedKeysIn(folder: string): Buffer | null {
+  return readPlainFile(join(folder, sealedKeysFileName));
+}
+
+/** The keys in the folder's sealed copy, or null if none of the recovery keys opens it. */
+export function openSealed(folder: string, recoveryKeys: readonly Buffer[]): BrickKeys | null {
+  const file = sealedKeysIn(folder);
+  return file && openKeys(file, recoveryKeys);
+}
+
+/** Returns false if the folder stays locked. */
+export function unlockFolder(folder: string, brick: BrickName, given: readonly Buffer[]): boolean {
+  if (!isSealed(folder)) return true;
+  const isOpen = ifReadable(() => readSecret(folder)) !== null && hasOwnLink(folder, brick);
+  return isOpen || installKeys(folder, brick, given);
+}
+
+/**
+ * Fills a sealed folder's key folder, by the given recovery keys or by those of the cluster's
+ * bricks on this machine. Returns false if none fits. It leaves the sealed copy as it is, because
+ * only the brick's start shows whether the keys are right.
+ */
+export function installKeys(folder: string, brick: BrickName, given: readonly Buffer[]): boolean {
+  // A secret that the operator has put into the folder counts, as after a missed rotation.
+  const own = ifReadable(() => readKeys(folder));
+  const known = [...given, ...machineRecoveryKeys(brick.clusterId)];
+  const opened = openSealed(folder, own ? [recoveryKeyOf(own.secret), ...known] : known);
+  const secrets = own ?? opened;
+  if (secrets === null) return false;
+  const masterKey = opened?.masterKey ?? (own && hasOwnLink(folder, brick) ? own.masterKey : null);
+  const keyFolder = keyFolderFor(folder, brick);
+  storeKeys(keyFolder, { ...secrets, masterKey });
+  asOwnerNow(folder, () => linkSecret(folder, keyFolder));
+  return true;
+}
+
+function linkSecret(folder: string, keyFolder: string): void {
+  writeLink(join(folder, secretFileName), join(keyFolder, secretFileName));
+}
+
+export function lockedError(folder: string, isKeyGiven: boolean): BrickStartError {
+  const why = isKeyGiven
+    ? `the recovery key does not open ${join(folder, sealedKeysFileName)}: it is of another cluster, or from before or after a rotation`
+    : `this machine lacks the keys of ${folder}: give the cluster's recovery key as --recovery-key-file`;
+  const how =
+    "`endisk secret recovery-key` prints it on any machine of the cluster; see docs/guides/keys.md";
+  return new BrickStartError("invalid", `${why}. ${how}`);
+}
+
+/** Stores a new brick's secret. It touches the data disk only if it cannot lie elsewhere. */
+export function storeFirstSecret(
+  folder: string,
+  brick: BrickName,
+  { secret, level }: { secret: Buffer; level: number },
+): void {
+  if (hasFeature({ level }, "keysApart")) {
+    try {
+      const keyFolder = keyFolderFor(folder, brick);
+      const keys = { secret, nextSecret: null, masterKey: null };
+      requireLasting(keyFolder, folder);
+      storeKeys(keyFolder, keys);
+      writeSealed(folder, keys);
+      fs.symlinkSync(join(keyFolder, secretFileName), join(folder, secretFileName));
+      return;
+    } catch {
+      // The brick tries again when it runs, and then reports what fails.
+      fs.rmSync(join(folder, sealedKeysFileName), { force: true });
+    }
+  }
+  writeSecret(folder, secret);
+}
+
+function writeSealed(folder: string, keys: BrickKeys): void {
+  if (isDeepStrictEqual(openSealed(folder, [recoveryKeyOf(keys.secret)]), keys)) return;
+  const path = join(folder, sealedKeysFileName);
+  shredding(path, () => writeDurably(path, sealKeys(keys)));
+}
+
+/** Keeps a running brick's keys off its data disk, and their sealed copy up to date. */
+export class KeyKeeper {
+  readonly secrets: ClusterSecrets;
+  /** Why the keys are still in the data folder, though they should have left it. */
+  fault: string | null = null;
+  readonly #folder: string;
+  readonly #keyFolder: string;
+  readonly #log: Log;
+  /** Whether --master-key-file names the file in the data folder, which must then stay. */
+  readonly #isMasterKeyGiven: boolean;
+  #nextTryMs = 0;
+
+  constructor(
+    { dataFolder, masterKeyFile, log }: Pick<BrickOptions, "dataFolder" | "masterKeyFile" | "log">,
+    brick: BrickName,
+  ) {
+    this.#folder = holdFolder(dataFolder).path;
+    this.#keyFolder = keyFolderFor(dataFolder, brick);
+    this.#log = log;
+    const inFolder = join(fs.realpathSync(dataFolder), masterKeyFileName);
+    this.#isMasterKeyGiven = masterKeyFile !== null && fs.realpathSync(masterKeyFile) === inFolder;
+    const secret = readSecret(dataFolder)!;
+    const held = { secret, nextSecret: readSecret(dataFolder, nextSecretFileName) };
+    // The writes are synchronous, so none can fall between the steps of a move.
+    this.secrets = new ClusterSecrets(held, async (which, changed) => {
+      const name = which === "secret" ? secretFileName : nextSecretFileName;
+      writeKeyFile(join(secretFolderOf(this.#folder), name), changed);
+      this.renewSealed();
+    });
+  }
+
+  /** Call it once the master key has proven right, and before any key is sealed with it. */
+  renewSealed(): void {
+    if (!isSealed(this.#folder)) return;
+    const keys = readKeys(this.#folder);
+    if (keys === null) throw new Error(`${secretFolderOf(this.#folder)} has lost the secret`);
+    writeSealed(this.#folder, keys);
+  }
+
+  /** Moves the keys once no older build can need them in the data folder. */
+  onState(state: { readonly level: number }): void {
+    if (!hasFeature(state, "keysApart") || performance.now() < this.#nextTryMs) return;
+    try {
+      this.#moveKeys();
+      [this.fault, this.#nextTryMs] = [null, Number.POSITIVE_INFINITY];
+    } catch (error) {
+      const fault = (error as Error).message;
+      if (fault !== this.fault) this.#log(`the keys stay where they are: ${fault}`, "warn");
+      [this.fault, this.#nextTryMs] = [fault, performance.now() + retryEveryMs];
+    }
+  }
+
+  #moveKeys(): void {
+    const [folder, keyFolder] = [this.#folder, this.#keyFolder];
+    const keys = readKeys(folder)!;
+    const isLinked = secretFolderOf(folder) === keyFolder;
+    requireLasting(keyFolder, folder);
+    storeKeys(keyFolder, keys);
+    writeSealed(folder, keys);
+    if (!isLinked) linkSecret(folder, keyFolder);
+    writeKeyFile(join(folder, nextSecretFileName), null);
+    if (masterKeyIn(folder) !== null && !this.#isMasterKeyGiven) {
+      writeKeyFile(join(folder, masterKeyFileName), null);
+    }
+    if (!isLinked) this.#log(`its keys are in ${keyFolder} now`, "info");
+  }
+}

@@ -1,0 +1,29 @@
+import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
+import { UsageError } from "../command-line/options.ts";
+import { recoveryKeysIn, recoveryKeyText } from "./sealed-keys.ts";
+
+/** How commands take and show the cluster's recovery key. */
+
+export const recoveryKeyOption = [
+  "--recovery-key-file <FILE>",
+  "file with the cluster's recovery key, if this machine lacks the keys of the folder",
+] as const;
+
+/** None if no file is given. */
+export function readRecoveryKeys(file: string | undefined): Buffer[] {
+  if (file === undefined) return [];
+  const text = readPrivateFile(file);
+  if (text === null) throw new UsageError(`--recovery-key-file ${file} does not exist`);
+  return requireRecoveryKeys(text, `--recovery-key-file ${file} holds`);
+}
+
+export function requireRecoveryKeys(text: string, subject: string): Buffer[] {
+  const keys = recoveryKeysIn(text);
+  if (keys.length > 0) return keys;
+  throw new UsageError(`${subject} no recovery key, which is "endisk-recovery-" and 64 hex digits`);
+}
+
+export function recoveryKeyNotice(secret: Buffer): string {
+  const why = "The data disks need it if the systems of all machines are lost";
+  return `Keep this recovery key outside the cluster. ${why}:\n  ${recoveryKeyText(secret)}`;
+}
