@@ -20,7 +20,7 @@ import type {
   InitiatorRecord,
 } from "./records/initiator-records.ts";
 import type { IoLimits } from "./records/io-limits.ts";
-import type { Aged, Grace, KeepRule, WithGrace } from "./records/keep-rule.ts";
+import type { Aged, KeepRule, WithGrace } from "./records/keep-rule.ts";
 import type { Labels } from "./records/labels.ts";
 import type { LossChecksRecord } from "./records/loss-records.ts";
 import type { MachineRecord } from "./records/machine-record.ts";
@@ -412,9 +412,9 @@ export interface ScheduleRecord extends WithGrace {
 
 /** Keeps frequent recovery points of a volume, for point-in-time recovery. */
 export interface JournalRecord {
-  /** The retention period, in cluster time. It is 0 once the journal is turned off. */
+  /** The retention in cluster time, or 0 if off. A longer `former` one holds until `untilMs`. */
   readonly windowMs: number;
-  readonly grace?: Grace<number>;
+  readonly grace?: { readonly former: number; readonly untilMs: number };
   /** The least time between two recovery points. */
   readonly everyMs: number;
   /** The recovery points, oldest first, grouped by branch and volume size. */

@@ -139,6 +139,6 @@ function heldByJournals({ state, stats }: HealthInput): SpaceHolders | null {
   const texts = most.map(({ name, bytes }) => `${name} (${sizeText(bytes)})`);
   return {
     what: `recovery points hold data of ${texts.join(", ")}`,
-    advice: `\`endisk volume journal ${most[0]!.name} --window TIME\` frees those that are older`,
+    advice: `\`endisk volume journal ${most[0]!.name} --window TIME --now\` frees those that are older`,
   };
 }

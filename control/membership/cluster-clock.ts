@@ -95,11 +95,16 @@ export class ClusterClock {
   dateMs(nowMs: number, wallMs: number): number {
     const others = [...this.#dates.values()].filter(({ heardMs }) => nowMs - heardMs < dateLifeMs);
     if (others.length === 0) return wallMs;
-    const dates = [wallMs, ...others.map(({ offsetMs }) => nowMs + offsetMs)].sort((a, b) => a - b);
-    const [earlyMs, lateMs] = [dates[(dates.length - 1) >> 1]!, dates[dates.length >> 1]!];
-    // Of two dates in the middle the earlier one counts, unless the cluster is past it already.
-    const medianMs = earlyMs >= nowMs + this.#agreedOffsetMs - dateSlackMs ? earlyMs : lateMs;
+    const dates = [wallMs, ...others.map(({ offsetMs }) => nowMs + offsetMs)];
+    const medianMs = medianDateMs(dates, nowMs + this.#agreedOffsetMs);
     this.#agreedOffsetMs = medianMs - nowMs;
     return Math.abs(wallMs - medianMs) <= dateSlackMs ? wallMs : Math.floor(medianMs);
   }
+}
+
+/** Of two dates in the middle the earlier one counts, unless it lies before `reachedMs`. */
+export function medianDateMs(dates: readonly number[], reachedMs: number): number {
+  const sorted = dates.toSorted((a, b) => a - b);
+  const earlyMs = sorted[(sorted.length - 1) >> 1]!;
+  return earlyMs >= reachedMs - dateSlackMs ? earlyMs : sorted[sorted.length >> 1]!;
 }

@@ -205,6 +205,7 @@ const calls: readonly (readonly [
   ["POST /v1/force-quorum", { lost: [2] }, 409],
   ["POST /v1/receivers", { name: "ops", kind: "json", url: "ftp://127.0.0.1" }, 400],
   ["POST /v1/receivers", { name: "ops", kind: "json", url: "http://127.0.0.1:1/hook" }],
+  ["GET /v1/date", {}],
   ["GET /v1/scrape-targets", {}],
   ["GET /v1/traces", {}],
   ["GET /v1/receivers", {}],

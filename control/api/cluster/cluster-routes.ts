@@ -6,6 +6,7 @@ import {
 } from "../../../brick/cluster/records/settings.ts";
 import { jobsOf, startedJobs } from "../../health/jobs.ts";
 import { absenceTimingOf } from "../../membership/absence.ts";
+import { medianDateMs } from "../../membership/cluster-clock.ts";
 import { bricksText } from "../../state/counted-text.ts";
 import { backgroundPercent, lostAfterSeconds } from "../../state/settings-commands.ts";
 import { clientId } from "../../state/values.ts";
@@ -17,7 +18,7 @@ import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { eventViews } from "../admin/views.ts";
 import { event, history, job, live, overview, status } from "../resources/cluster-resources.ts";
-import { about, listOf } from "../resources/fields.ts";
+import { about, listOf, time, timeOf } from "../resources/fields.ts";
 
 const rebalancing = z.object({ mode: z.enum(rebalanceModes) });
 
@@ -89,6 +90,21 @@ export const clusterRoutes = {
     act: async (admin) => {
       await admin.fresh();
       return clusterStatus(await admin.reports());
+    },
+  }),
+  "GET /v1/date": route({
+    summary: "Show the cluster's date, which is the median of the bricks' dates",
+    role: "viewer",
+    forProjects: true,
+    commands: ["volume clone", "volume rollback", "volume export"],
+    input: z.object({}),
+    reply: z.object({ date: time }),
+    act: async (admin) => {
+      const { wallTimeMs } = await admin.fresh();
+      const dates = [...(await admin.stats()).values()].map(({ wallMs }) => wallMs);
+      return {
+        date: timeOf(medianDateMs(dates.length > 0 ? dates : [admin.wallMs()], wallTimeMs)),
+      };
     },
   }),
   "GET /v1/scrape-targets": route({

@@ -237,7 +237,7 @@ async function chosenPoint(
   const source = volumeWithPast(admin, name);
   return {
     source,
-    point: at ? pointAt(admin, source, at.lastMs) : pointIn(admin, source, snapshot!, name),
+    point: at ? await pointAt(admin, source, at.lastMs) : pointIn(admin, source, snapshot!, name),
   };
 }
 
@@ -255,8 +255,9 @@ function pointIn(
   return { takenMs, ...volumes[source.uuid]! };
 }
 
-function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number): PointInTime {
-  if (atMs > admin.wallMs() + clockSlackMs) {
+async function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number) {
+  const isAfter = (nowMs: number) => atMs > nowMs + clockSlackMs;
+  if (isAfter(admin.wallMs()) && isAfter(await admin.agreedWallMs(atMs))) {
     const message = `volume ${name} cannot go to ${timeOf(atMs)}: that time is in the future`;
     throw new Refusal("invalid", message);
   }

@@ -18,7 +18,7 @@ export const selectorField = about(
 
 export const nowField = about(
   z.boolean().default(false),
-  "delete at once what this does not keep; otherwise the former retention goes on for a day",
+  "delete what this does not keep at once, and not after a day",
 );
 
 /** The field that delays what a command's retention deletes, unless the caller wants that `now`. */

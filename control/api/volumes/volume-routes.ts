@@ -280,7 +280,7 @@ export const volumeRoutes = {
       keepSnapshots,
       unattended: about(
         z.boolean().default(false),
-        "it is destroyed early if its project's quota runs short, and then the kept snapshots of schedules with a selector expire by age",
+        "once it is destroyed, the kept snapshots of schedules with a selector expire by age",
       ),
     }),
     reply: z.object({

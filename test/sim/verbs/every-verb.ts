@@ -65,6 +65,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     await has.order("POST /v1/repositories/{name}/prune", { name: await has.repository(), id });
     return { id };
   },
+  "GET /v1/date": none,
   "GET /v1/scrape-targets": none,
   "GET /v1/traces": none,
   "GET /v1/overview": none,

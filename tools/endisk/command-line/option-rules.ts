@@ -35,6 +35,7 @@ export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
     "--snapshot --at --master-key-file --recovery-key-file need --to --portal",
   ],
   "snapshot list": ["--schedules exclude --journals", "--label exclude --schedules --journals"],
+  "snapshot schedule": ["--now exclude --off"],
   status: ["--check exclude --watch"],
   upgrade: ["--finish exclude --allow-pause --timeout"],
   "volume list": ["--deleted exclude --label"],

@@ -36,7 +36,7 @@ export function keepText(keep: Keep): string {
 
 export function pastText(schedule: Schedule | null, journal: Journal | null): string {
   const snapshots = schedule === null ? "No snapshot schedule" : keepText(schedule.keep);
-  return journal === null
+  return journal === null || journal.windowSeconds === 0
     ? snapshots
     : `${snapshots}; recovery points for ${spanText(journal.windowSeconds)}`;
 }
