@@ -43,7 +43,8 @@ async function timed<Value>(t: TestContext, what: string, work: Promise<Value>):
 test("each call takes effect once, though the agent is killed after each of its changes", async (t) => {
   const proxy = await throughProxy(t);
   const interrupted = async (line: string) => {
-    const seen = new Set<string>();
+    // Each new agent binds its token again.
+    const seen = new Set(["/v1/api-tokens/proxmox-fast/bind"]);
     proxy.intercept = async (request) => {
       if (!request.isChange || seen.has(request.path)) return pass(request);
       seen.add(request.path);
@@ -52,7 +53,7 @@ test("each call takes effect once, though the agent is killed after each of its 
       await pve.startAgent();
     };
     const [result] = await call(line);
-    assert.ok(seen.size > 0, line);
+    assert.ok(seen.size > 1, line);
     return result;
   };
   const name = `fast.${await interrupted("alloc_image fast 100 raw - 1024")}`;

@@ -1,14 +1,26 @@
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
-import { MiB } from "../../brick/sizes.ts";
+import { KiB, MiB } from "../../brick/sizes.ts";
 import { tokenClient } from "../../control/api/client/token-client-io.ts";
 import { loopbackCertificate } from "../../control/notify/testing/receivers-io.ts";
 import { tokenPathOf } from "../../tools/proxmox/config-folder-io.ts";
+import { Storage } from "../../tools/proxmox/storage-io.ts";
 import { expireUndoSnapshots, undoCountMax } from "../../tools/proxmox/undo-snapshots.ts";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { runTool } from "../harness/run-tool-io.ts";
 import { waitFor } from "../harness/wait-io.ts";
 import { Proxmox } from "./proxmox-io.ts";
@@ -94,7 +106,8 @@ test("a wrong call is refused with its reason", async () => {
   await call("volume_snapshot fast vm-110-disk-0 once");
   await bricks.callApi("POST /v1/volumes", { name: "fast.vm-112-disk-0", sizeBytes: MiB });
   const refusals = {
-    "volume_import fast - vm-110-disk-2 raw+size": /imports no stream/,
+    "volume_import fast - vm-110-disk-2 zfs - - 0 0": /raw\+size, not zfs/,
+    "volume_export fast - vm-110-disk-0 raw+size - - 1": /have no snapshots/,
     "alloc_image fast 112 raw - 1024": /endisk volume move fast.vm-112-disk-0 --project fast/,
     "alloc_image fast 110 raw vm-110-disk-0 2048": /there is a disk vm-110-disk-0/,
     "alloc_image fast 110 qcow2 - 1024": /raw, not qcow2/,
@@ -164,6 +177,32 @@ test("a rollback goes to any snapshot, and only the newest undos stay, for a day
     (await pve.snapshotsOf(name)).map((it) => it.name),
     [byHand.undo],
   );
+});
+
+test("Proxmox learns of each refusal before it rolls the first disk back", async () => {
+  const [[disk], name] = [await call("alloc_image fast 132 raw - 1024"), "fast.vm-132-disk-0"];
+  const isPossible = (snapshot = "s") =>
+    call(`volume_rollback_is_possible fast ${disk} ${snapshot}`);
+  const assertRefused = async (reason: RegExp, snapshot = "s") => {
+    await assert.rejects(isPossible(snapshot), reason);
+    await assert.rejects(call(`volume_snapshot_rollback fast ${disk} ${snapshot}`));
+  };
+  await call(`volume_snapshot fast ${disk} s`);
+  await assertRefused(/has no snapshot never/, "never");
+  const guest = await pve.logIn(name);
+  pve.setFacts({ owners: { 132: "b" } });
+  await assertRefused(/is active on node b/);
+  pve.setFacts({ owners: { 132: "a" } });
+  const to = "iqn.2026-11.example:rescue";
+  await (await pve.logIn(name, to)).logOut();
+  await assertRefused(/which is no node/);
+  await bricks.callApi("POST /v1/volumes/{name}/deny", { name, to, force: true });
+
+  // The question leaves a running guest alone.
+  assert.deepEqual(await isPossible(), [1]);
+  assert.equal(await guest.write("still"), "good");
+  assert.equal((await pve.snapshotsOf(name)).length, 1);
+  await guest.logOut();
 });
 
 test("a container's backup replaces the snapshot that an earlier one has left", async () => {
@@ -261,7 +300,10 @@ test("a quota that is used up refuses new disks, but neither a rollback nor free
     "volume_snapshot small vm-100-disk-0 t",
   );
   for (const line of lines) await assert.rejects(call(line), /would exceed its quota/);
-  for (const _time of [1, 2]) await call("volume_snapshot_rollback small vm-100-disk-0 s");
+  for (const _time of [1, 2]) {
+    await call("volume_rollback_is_possible small vm-100-disk-0 s");
+    await call("volume_snapshot_rollback small vm-100-disk-0 s");
+  }
   await assert.rejects(call("activate_volume small vm-100-disk-0 s"), /read through a clone/);
 
   // An older undo snapshot gives way to one of the guest's.
@@ -312,6 +354,23 @@ test("a project has one storage and one token, and no other project takes its na
   await pve.show("far.vm-100-disk-0");
 });
 
+test("a second cluster of Proxmox gets no disks by the first one's token", async () => {
+  const [folder, path] = [join(bricks.folder, "second"), tokenPathOf(pve.folder, "fast")];
+  mkdirSync(folder);
+  writeFileSync(join(folder, "pve-root-ca.pem"), "the second cluster's");
+  const refusal = /another cluster of Proxmox keeps its disks in project fast/;
+  const add = ["proxmox", "add", "fast", "--token-file", path, "--config-dir", folder];
+  await assert.rejects(pve.run(endiskPath, ...add), refusal);
+  assert.ok(!existsSync(tokenPathOf(folder, "fast")));
+  cpSync(path, tokenPathOf(folder, "fast"));
+  const connect = (at: string) =>
+    new Storage("fast", at, assert.fail).connect(new AbortController().signal);
+  await assert.rejects(connect(folder), refusal);
+
+  writeFileSync(join(pve.folder, "pve-root-ca.pem"), "a renewed one");
+  await connect(pve.folder);
+});
+
 test("a storage is given neither an empty project nor another's by a guess", async () => {
   await bricks.callApi("POST /v1/projects", { name: "team" });
   await bricks.callApi("POST /v1/volumes", { name: "db", project: "team", sizeBytes: MiB });
@@ -327,6 +386,49 @@ test("a storage is given neither an empty project nor another's by a guess", asy
   await call("volume_size_info lost vm-100-disk-0");
   pve.changeToken("lost", { clusterId: "elsewhere" });
   await assert.rejects(pve.add("lost", "--replace"), /another project or cluster/);
+});
+
+test("a stream is imported whole or not at all, and exported again", async (t) => {
+  // This agent passes all calls on to the real one, but gives a plain file as a disk's device.
+  const [PVE_SOCKET, PVE_LINKS] = [join(pve.folder, "files.sock"), join(pve.folder, "links")];
+  mkdirSync(join(PVE_LINKS, "fast"), { recursive: true });
+  const agent = createServer((socket) =>
+    socket.once("data", (line) => {
+      const { method, disk } = JSON.parse(String(line));
+      if (method !== "activate") {
+        const real = connect(pve.socket);
+        real.write(line);
+        return void real.pipe(socket);
+      }
+      appendFileSync(join(PVE_LINKS, "fast", disk), "");
+      truncateSync(join(PVE_LINKS, "fast", disk), MiB);
+      socket.end("{}\n");
+    }),
+  ).listen(PVE_SOCKET);
+  t.after(() => agent.close());
+  const file = join(pve.folder, "stream");
+  const pvesm = async (verb: string, ...more: string[]) => {
+    const args = [verb, "fast:vm-160-disk-0", "raw+size", file, ...more];
+    return (await runTool("pvesm", args, { env: { ...pve.env, PVE_SOCKET, PVE_LINKS } })).output;
+  };
+  const streamOf = (sizeBytes: number) => {
+    const stream = Buffer.alloc(8 + sizeBytes).fill("data", 8 + 300 * KiB, 8 + 528 * KiB);
+    stream.writeBigUInt64LE(BigInt(sizeBytes));
+    return stream;
+  };
+  assert.deepEqual(await call("volume_import_formats fast vm-160-disk-0 - - 0"), ["raw+size"]);
+  assert.deepEqual(await call("volume_export_formats fast vm-160-disk-0 - - 1"), []);
+  writeFileSync(file, streamOf(528 * KiB).subarray(0, -1));
+  assert.match(await pvesm("import"), /ended before the end/);
+  assert.deepEqual(await listed("160"), []);
+
+  writeFileSync(file, streamOf(528 * KiB));
+  assert.equal(await pvesm("import"), "fast:vm-160-disk-0\n");
+  assert.match(await pvesm("import"), /there is a disk vm-160-disk-0/);
+  assert.equal(await pvesm("import", "--allow-rename", "1"), "fast:vm-160-disk-1\n");
+  assert.ok(statSync(join(PVE_LINKS, "fast/vm-160-disk-1")).blocks * 512 < 400 * KiB);
+  assert.equal(await pvesm("export"), "");
+  assert.ok(readFileSync(file).equals(streamOf(MiB)));
 });
 
 test("no call waits longer than Proxmox does", async (t) => {

@@ -10,6 +10,8 @@ package PVE::Storage::Custom::EndiskPlugin;
 use v5.36;
 use parent 'PVE::Storage::Plugin';
 
+use Fcntl qw(O_RDONLY O_WRONLY SEEK_END SEEK_SET);
+use IO::Handle;
 use IO::Select;
 use JSON::PP;
 use List::Util qw(any max min);
@@ -21,6 +23,7 @@ use PVE::INotify;
 
 our $socket_path = '/run/endisk-proxmox/agent.sock';
 our $token_folder = '/etc/pve/priv/storage';
+our $link_folder = '/dev/endisk';
 # Two calls under one lock of Proxmox share this deadline.
 our $lock_deadline;
 
@@ -29,6 +32,8 @@ our $lock_deadline;
 
 my $call_version = 1;
 my $api_version_max = 15;
+# An import leaves out each piece of this size that has only zeros.
+my $piece_bytes = 65536;
 my %seconds_max = (
     status => 1.5,
     pause => 2,
@@ -125,7 +130,7 @@ sub parse_volname ($class, $given, @) {
 # Proxmox asks before the activation, and for cloud-init even before the disk exists.
 sub path ($class, $cfg, $given, $id, $snapshot = undef, @) {
     my ($content, $disk, $guest) = $class->parse_volname($given);
-    my $path = '/dev/endisk/' . word($id) . "/$disk" . ($snapshot ? '@' . word($snapshot) : '');
+    my $path = "$link_folder/" . word($id) . "/$disk" . ($snapshot ? '@' . word($snapshot) : '');
     return wantarray ? ($path, $guest, $content) : $path;
 }
 
@@ -207,7 +212,8 @@ sub volume_resize ($class, $cfg, $id, $disk, $bytes, $running = undef, $snapshot
 }
 
 sub activate_volume ($class, $id, $cfg, $disk, $snapshot = undef, @) {
-    call($id, $cfg, activate => subject($disk, $snapshot), $seconds_max{device});
+    my $fields = { subject($disk, $snapshot)->%*, pid => $$ + 0 };
+    call($id, $cfg, activate => $fields, $seconds_max{device});
     return 1;
 }
 
@@ -216,9 +222,80 @@ sub deactivate_volume ($class, $id, $cfg, $disk, $snapshot = undef, @) {
     return 1;
 }
 
-# The inherited method activates nothing, and would write the data to a plain file in /dev.
-sub volume_import ($class, $cfg, $id, @) {
-    die "$id: END imports no stream; use `qm disk import`, or move the disk here\n";
+# Streams, by which Proxmox migrates disks that no running guest has open. "raw+size" is the size in
+# bytes, as 64 bits in little-endian order, and then the data.
+
+sub volume_import_formats ($class, $cfg, $id, $disk, $snapshot, $base, $with_snapshots, @) {
+    return defined $base || $with_snapshots ? () : 'raw+size';
+}
+
+sub volume_export_formats ($class, @args) { $class->volume_import_formats(@args) }
+
+sub volume_import ($class, $cfg, $id, $in, $given, $format, $snapshot, $base, $all, $may_rename, @) {
+    check_stream($id, $format, $base, $all);
+    my (undef, $disk, $guest) = $class->parse_volname($given);
+    my $bytes = unpack('Q<', read_exactly($in, 8));
+    $disk = undef if $may_rename && $class->list_images($id, $cfg, $guest, ["$id:$disk"])->@*;
+    $disk = $class->with_new_name($id, $cfg, $guest, $disk, create => { sizeBytes => $bytes });
+    my $is_complete = eval {
+        my $out = $class->open_disk($id, $cfg, $disk, undef, O_WRONLY);
+        copy_bytes($in, $out, $bytes, 'sparse');
+        $out->sync && close($out) or die "cannot write to $disk: $!\n";
+    };
+    if (!$is_complete) {
+        my $reason = $@;
+        eval { $class->free_image($id, $cfg, $disk); 1 } or warn $@;
+        die $reason;
+    }
+    $class->deactivate_volume($id, $cfg, $disk);
+    return "$id:$disk";
+}
+
+# The disk stays active, as Proxmox expects: a guest may be using it.
+sub volume_export ($class, $cfg, $id, $out, $disk, $format, $snapshot, $base, $all, @) {
+    check_stream($id, $format, $base, $all);
+    my $in = $class->open_disk($id, $cfg, $disk, $snapshot, O_RDONLY);
+    my $bytes = sysseek($in, 0, SEEK_END);
+    $bytes && sysseek($in, 0, SEEK_SET) or die "cannot measure $disk: $!\n";
+    write_all($out, pack('Q<', $bytes));
+    copy_bytes($in, $out, $bytes);
+    return;
+}
+
+sub check_stream ($id, $format, $base, $with_snapshots) {
+    die "$id: END's streams have the format raw+size, not $format\n" if $format ne 'raw+size';
+    die "$id: END's streams have no snapshots\n" if defined $base || $with_snapshots;
+}
+
+sub open_disk ($class, $id, $cfg, $disk, $snapshot, $mode) {
+    $class->activate_volume($id, $cfg, $disk, $snapshot);
+    my $path = $class->path($cfg, $disk, $id, $snapshot);
+    sysopen(my $device, $path, $mode) or die "cannot open $path: $!\n";
+    return $device;
+}
+
+sub copy_bytes ($in, $out, $bytes, $is_sparse = 0) {
+    for (my $at = 0; $at < $bytes; $at += $piece_bytes) {
+        my $piece = read_exactly($in, min($piece_bytes, $bytes - $at));
+        if (!$is_sparse || $piece ne "\0" x length $piece) { write_all($out, $piece) }
+        else { sysseek($out, $at + length $piece, SEEK_SET) or die "cannot seek: $!\n" }
+    }
+}
+
+sub read_exactly ($in, $bytes) {
+    my $data = '';
+    while (length $data < $bytes) {
+        my $count = sysread($in, $data, $bytes - length $data, length $data);
+        die "cannot read: $!\n" if !defined $count;
+        die "the stream has ended before the end of its disk\n" if $count == 0;
+    }
+    return $data;
+}
+
+sub write_all ($out, $data) {
+    for (my $at = 0; $at < length $data;) {
+        $at += syswrite($out, $data, length($data) - $at, $at) || die "cannot write: $!\n";
+    }
 }
 
 # Snapshots
@@ -226,6 +303,12 @@ sub volume_import ($class, $cfg, $id, @) {
 sub volume_snapshot ($class, $cfg, $id, $disk, $snapshot, @) {
     call($id, $cfg, snapshot => subject($disk, $snapshot));
     return undef;
+}
+
+# Proxmox asks this of every disk before it stops the guest and rolls the first one back.
+sub volume_rollback_is_possible ($class, $cfg, $id, $disk, $snapshot, @) {
+    call($id, $cfg, checkRollback => subject($disk, $snapshot));
+    return 1;
 }
 
 sub volume_snapshot_rollback ($class, $cfg, $id, $disk, $snapshot, @) {

@@ -7,7 +7,7 @@ import { initiatorName } from "../../control/state/hosts/access-schema.ts";
 import { clientId } from "../../control/state/values.ts";
 import { CommandError, exitCode, exitOfFault } from "../exit-codes.ts";
 import { fenceHosts } from "../linux/attach/fence-hosts.ts";
-import { namingOf } from "./names.ts";
+import { namingOf, tokenNameOf } from "./names.ts";
 
 /** An END cluster, as one call for one storage sees it. `api` throws once the caller has gone. */
 export interface Cluster {
@@ -33,6 +33,23 @@ export function unwrapFound<Value>(reply: AdminReply<Value>): Value | null {
 /** Whether the plugin should retry the call. */
 export function isTransient(error: unknown): error is CommandError {
   return error instanceof CommandError && error.exit === exitCode.unavailable;
+}
+
+/**
+ * Two clusters of Proxmox would each take the other's guest 100 for its own, and destroy its disks.
+ * So the first one binds the token, and this throws at any other. Returns false if the token cannot
+ * be bound, as before `endisk upgrade --finish`.
+ */
+export async function bindToken({ api, project }: Cluster, client: string): Promise<boolean> {
+  const name = tokenNameOf(project);
+  const reply = await api("POST /v1/api-tokens/{name}/bind", { name, client });
+  if (hasFault(reply, "not_found", "forbidden", "conflict")) return false;
+  if (hasFault(reply, "exists")) {
+    const message = `another cluster of Proxmox keeps its disks in project ${project}; choose another project, or take this one from it with \`endisk proxmox token ${project} --replace\``;
+    throw new CommandError(exitCode.conflict, message);
+  }
+  unwrap(reply);
+  return true;
 }
 
 /** Root writes these into the names of files, and into udev's rules. */

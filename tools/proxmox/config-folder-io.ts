@@ -1,4 +1,4 @@
-import { X509Certificate } from "node:crypto";
+import { hash, randomUUID, X509Certificate } from "node:crypto";
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
@@ -51,10 +51,27 @@ export async function readTokenFile(path: string): Promise<TokenFile | null> {
   return text === "" ? null : parseTokenFile(text, path);
 }
 
-export async function writeTokenFile(path: string, file: TokenFile): Promise<void> {
-  const draft = `${path}.${hostname()}.${process.pid}`;
+export function writeTokenFile(path: string, file: TokenFile): Promise<void> {
+  return writeConfig(path, tokenFileText(file));
+}
+
+/**
+ * Tells this cluster of Proxmox from others. It comes from the cluster's certificate authority, so
+ * that nodes which make it at the same time agree. It is kept, as that authority may be renewed.
+ */
+export async function proxmoxIdOf(configFolder: string): Promise<string> {
+  const path = join(configFolder, "priv/endisk.id");
+  const known = /^[0-9a-f]{32}$/m.exec(await configText(path))?.[0];
+  if (known !== undefined) return known;
+  const id = hash("sha256", await configText(join(configFolder, "pve-root-ca.pem"))).slice(0, 32);
+  await writeConfig(path, `${id}\n`);
+  return id;
+}
+
+async function writeConfig(path: string, text: string): Promise<void> {
+  const draft = `${path}.${hostname()}.${randomUUID()}`;
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-  await writeFile(draft, tokenFileText(file), { mode: 0o600 });
+  await writeFile(draft, text, { mode: 0o600 });
   await rename(draft, path);
 }
 

@@ -42,6 +42,7 @@ import {
   shortHash,
   storageName,
 } from "./names.ts";
+import { isAbandoned, readersField, withReader } from "./snapshot-readers-io.ts";
 
 /**
  * The disks that are active on this node. Proxmox does not pair its calls: it activates active
@@ -62,6 +63,7 @@ const activation = diskRecord.extend({
   disk: diskName,
   /** With a snapshot, the volume is this node's read-only clone of it. */
   snapshot: guestSnapshotName.optional(),
+  readers: readersField.optional(),
   /** False while an activation or deactivation is incomplete. A reboot does not reset it. */
   isActive: z.boolean(),
 });
@@ -93,7 +95,7 @@ export class Devices {
     return watchDisks({
       ...this.#deps,
       turns: this.#turns,
-      isReady: (record) => this.#isActive(record),
+      isReady: (record) => this.#isActive(record) && !isAbandoned(record, Date.now()),
       cleanUp: (record) => this.#deactivate(record),
       // When all nodes shut down together, the last guests would wait for the bricks for ever.
       givesUp: async () => (await run("systemctl", ["is-system-running"])).stdout === "stopping\n",
@@ -105,12 +107,16 @@ export class Devices {
     return record !== null && this.#isActive(record);
   }
 
-  /** Makes the link of `name` lead to a working device of the volume, with its present size. */
+  /**
+   * Makes the link of `name` lead to a working device of the volume, with its present size. `pid`
+   * is the process that asks.
+   */
   async activate(
     cluster: Cluster,
     name: DeviceName,
     uuid: string,
     nodes: NodeFacts,
+    pid?: number,
   ): Promise<void> {
     await this.deactivate(name, uuid);
     await this.#turns.run(uuid, async () => {
@@ -128,7 +134,8 @@ export class Devices {
       const map = await this.#connect(record);
       await this.#grow(record, map, volume.sizeBytes);
       await makeLink(record, map);
-      if (!record.isActive) records.save({ ...record, isActive: true });
+      if (name.snapshot) records.save({ ...withReader(record, pid, Date.now()), isActive: true });
+      else if (!record.isActive) records.save({ ...record, isActive: true });
     });
   }
 

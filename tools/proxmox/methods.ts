@@ -17,7 +17,13 @@ import {
   sizesOf,
 } from "./disks.ts";
 import { diskName, guestNumberOf } from "./names.ts";
-import { deleteSnapshot, rollBack, snapshotClone, takeSnapshot } from "./snapshots.ts";
+import {
+  checkRollback,
+  deleteSnapshot,
+  rollBack,
+  snapshotClone,
+  takeSnapshot,
+} from "./snapshots.ts";
 import type { Storage } from "./storage-io.ts";
 
 /**
@@ -68,9 +74,10 @@ export const methods = {
   ),
   free: atCluster(subject, freeDisk),
   snapshot: atCluster(snapshotSubject, takeSnapshot),
+  checkRollback: atCluster(snapshotSubject, checkRollback),
   rollback: atCluster(snapshotSubject, rollBack),
   deleteSnapshot: atCluster(snapshotSubject, deleteSnapshot),
-  activate: atCluster(subject, activate),
+  activate: atCluster(subject.extend({ pid: z.int().positive().optional() }), activate),
   deactivate: ({ devices, storage, fields }) =>
     devices.deactivate({ ...subject.parse(fields), storage: storage.name }),
 } satisfies Record<string, Method>;
@@ -98,11 +105,17 @@ function atCluster<Fields>(
   };
 }
 
-async function activate(call: Call, { disk, snapshot, nodes }: Subject, request: Request) {
+async function activate(
+  call: Call,
+  fields: Subject & { pid?: number | undefined },
+  request: Request,
+) {
+  const { disk, snapshot, nodes, pid } = fields;
   const volume = snapshot
     ? await snapshotClone(call, { disk, snapshot, nodes })
     : await requireDisk(call, disk);
-  await call.devices.activate(call, { storage: call.storage, disk, snapshot }, volume.uuid, nodes);
+  const name = { storage: call.storage, disk, snapshot };
+  await call.devices.activate(call, name, volume.uuid, nodes, pid);
   // The label is only shown, so it neither delays nor fails a guest's start.
   labelGuest(request, volume, guestNumberOf(disk)).catch(() => {});
 }

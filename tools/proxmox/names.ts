@@ -86,6 +86,10 @@ export function isTemporary(disk: string): boolean {
   return /^vm-\d+-(?:state-.+|fleece-\d+|cloudinit)$/.test(disk);
 }
 
+export function tokenNameOf(project: string): string {
+  return `proxmox-${project}`;
+}
+
 /** END reserves beginnings such as "auto-", and refuses ends such as "_". */
 export function snapshotNameOf(snapshot: string): string {
   return `pve.${snapshot}.s`;

@@ -12,14 +12,14 @@ import {
   unwrap,
   unwrapFound,
 } from "./cluster.ts";
-import type { NodeFacts } from "./fencing.ts";
+import { leftoverHosts, type NodeFacts } from "./fencing.ts";
 import { guestNumberOf, labelKeys, shortHash, snapshotNameOf } from "./names.ts";
-import { deleteUndoSnapshots, undoCountMax } from "./undo-snapshots.ts";
+import { deleteUndoSnapshots, undoCountMax, undoSnapshots } from "./undo-snapshots.ts";
 
 /**
  * Proxmox's snapshots are END's. Hosts cannot log in to a snapshot, so a node reads one through a
- * read-only clone of its own. A container's backup never deactivates that, so the clones also go
- * with their snapshot or disk.
+ * read-only clone of its own. Proxmox does not always deactivate that, so the clones also go with
+ * their snapshot or disk, or once their readers have ended (snapshot-readers-io.ts).
  */
 
 /** Proxmox takes this snapshot for a container's backup, and forgets it if its deletion fails. */
@@ -56,6 +56,32 @@ async function hasSpaceLeft({ api, project: name }: Call): Promise<boolean> {
 function unwrapInQuota<Value>(reply: AdminReply<Value>, hidden: string): Value {
   if (reply.ok || !hasFault(reply, "quota_exceeded")) return unwrap(reply);
   throw new CommandError(exitOfFault(reply.fault), `${reply.fault.message}; ${hidden}`);
+}
+
+/**
+ * Throws what `rollBack` would throw, and changes nothing. The guest may still be running, so the
+ * nodes that the rollback would fence do not count as users.
+ */
+export async function checkRollback(call: Call, { disk, snapshot, nodes }: SnapshotSubject) {
+  const volume = await requireDisk(call, disk);
+  const fields = { name: volume.uuid, snapshot: await requireSnapshot(call, volume, snapshot) };
+  const fenced = leftoverHosts(volume, nodes);
+  const other = volume.connected.find(({ host }) => !fenced.includes(host));
+  if (other !== undefined) {
+    const message = `volume ${volume.name} is used by host ${other.host}; log out there first`;
+    throw new CommandError(exitCode.inUse, message);
+  }
+  const undoLabels = { [labelKeys.rollback]: call.id };
+  const request = { ...fields, undoLabels, force: true, dryRun: true };
+  const reply = await call.api("POST /v1/volumes/{name}/rollback", request);
+  // A brick that has not been upgraded knows no dry run.
+  if (hasFault(reply, "invalid")) return;
+  if (!reply.ok && reply.fault.message.includes("quota of snapshots")) {
+    // The rollback would delete these to make space.
+    const undos = await undoSnapshots(call, { volume: volume.uuid });
+    if (undos.some(({ lockedUntil }) => !lockedUntil)) return;
+  }
+  unwrap(reply);
 }
 
 /** The newer snapshots stay. */

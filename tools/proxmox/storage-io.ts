@@ -6,9 +6,10 @@ import { tokenSender, untrustedText } from "../../control/api/client/token-clien
 import type { Protection } from "../../control/api/resources/cluster-resources.ts";
 import { protectionAmong, type Settings } from "../endisk/command-line/volume-settings.ts";
 import { CommandError, exitCode } from "../exit-codes.ts";
-import { type Cluster, unwrap } from "./cluster.ts";
+import { bindToken, type Cluster, unwrap } from "./cluster.ts";
 import {
   apiAddressesAmong,
+  proxmoxIdOf,
   readTokenFile,
   type TokenFile,
   tokenPathOf,
@@ -39,15 +40,19 @@ interface Space {
 
 export class Storage {
   readonly name: string;
+  readonly #configFolder: string;
   readonly #tokenPath: string;
   readonly #log: (line: string) => void;
   #connection: { file: TokenFile; send: ReturnType<typeof tokenSender> } | undefined;
+  /** The token that this cluster of Proxmox may use, and when that must be checked again. */
+  #bound = { token: "", untilMs: 0 };
   #polling: Promise<void> | undefined;
   #polled: { atMs: number; outcome: Space | Error } | undefined;
   #upkeepDueMs = 0;
 
   constructor(name: string, configFolder: string, log: (line: string) => void) {
     this.name = name;
+    this.#configFolder = configFolder;
     this.#tokenPath = tokenPathOf(configFolder, name);
     this.#log = log;
   }
@@ -77,7 +82,13 @@ export class Storage {
         `the cluster refuses this storage's token; ${renew}`,
       );
     });
-    return { api, project: file.project };
+    const cluster = { api, project: file.project };
+    if (this.#bound.token !== file.token || performance.now() > this.#bound.untilMs) {
+      const isBound = await bindToken(cluster, await proxmoxIdOf(this.#configFolder));
+      const untilMs = isBound ? Infinity : performance.now() + upkeepEveryMs;
+      this.#bound = { token: file.token, untilMs };
+    }
+    return cluster;
   }
 
   /** Both figures are before copies, as a guest counts them. Throws while it is offline. */

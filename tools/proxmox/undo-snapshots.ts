@@ -20,20 +20,25 @@ export function expireUndoSnapshots(
   return deleteUndoSnapshots(cluster, { olderThanSeconds });
 }
 
-/** Deletes those that `filter` lists, except for each disk's `count` newest, and one call's. */
-export async function deleteUndoSnapshots(
-  { api }: Cluster,
-  filter: InputOf<"GET /v1/snapshots">,
-  { count = 0, callId = "" } = {},
-): Promise<void> {
+/** The agent's undo snapshots that `filter` lists, newest first. */
+export async function undoSnapshots({ api }: Cluster, filter: InputOf<"GET /v1/snapshots">) {
   const { items } = unwrap(
     await api("GET /v1/snapshots", { ...filter, label: labelKeys.rollback }),
   );
-  const undoing = items.filter(({ name }) => name.startsWith(undoPrefix));
+  return items.filter(({ name }) => name.startsWith(undoPrefix));
+}
+
+/** Deletes those that `filter` lists, except for each disk's `count` newest, and one call's. */
+export async function deleteUndoSnapshots(
+  cluster: Cluster,
+  filter: InputOf<"GET /v1/snapshots">,
+  { count = 0, callId = "" } = {},
+): Promise<void> {
+  const undoing = await undoSnapshots(cluster, filter);
   const byDisk = Map.groupBy(undoing, ({ members }) => members[0]?.uuid);
   const older = [...byDisk.values()].flatMap((newestFirst) => newestFirst.slice(count));
   for (const { id, labels, lockedUntil } of older) {
     if (lockedUntil || labels?.[labelKeys.rollback] === callId) continue;
-    unwrapFound(await api("POST /v1/snapshots/{name}/delete", { name: id }));
+    unwrapFound(await cluster.api("POST /v1/snapshots/{name}/delete", { name: id }));
   }
 }

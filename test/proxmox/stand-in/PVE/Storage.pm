@@ -15,6 +15,7 @@ sub APIVER { 15 }
 
 our $plugin = 'PVE::Storage::Custom::EndiskPlugin';
 ($PVE::Storage::Custom::EndiskPlugin::socket_path) = $ENV{PVE_SOCKET} =~ /(.*)/ if $ENV{PVE_SOCKET};
+($PVE::Storage::Custom::EndiskPlugin::link_folder) = $ENV{PVE_LINKS} =~ /(.*)/ if $ENV{PVE_LINKS};
 $PVE::Storage::Custom::EndiskPlugin::token_folder = "$PVE::Cluster::folder/priv/storage";
 die "run this with perl -T\n" if !${^TAINT};
 die "the plugin has another API version\n" if $plugin->api != APIVER;
@@ -22,7 +23,8 @@ die "a property may collide\n" if grep { !/^endisk-/ } keys $plugin->properties-
 
 my %settings_first = map { ($_ => 1) } qw(
     clone_image rename_volume volume_size_info volume_resize qemu_blockdev_options
-    volume_snapshot volume_snapshot_rollback volume_snapshot_delete volume_import
+    volume_snapshot volume_snapshot_rollback volume_snapshot_delete volume_rollback_is_possible
+    volume_import volume_import_formats volume_export volume_export_formats
 );
 my %locked = map { ($_ => 1) } qw(alloc_image free_image clone_image create_base rename_volume);
 

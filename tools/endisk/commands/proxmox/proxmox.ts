@@ -6,9 +6,11 @@ import { copiesMax, projectName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode, exitOfFault } from "../../../exit-codes.ts";
 import { NewFile } from "../../../linux/held-name-io.ts";
 import { outputOf, runProgram } from "../../../linux/run-program-io.ts";
+import { bindToken } from "../../../proxmox/cluster.ts";
 import {
   apiAddressesAmong,
   parseTokenFile,
+  proxmoxIdOf,
   readTokenFile,
   storageTypes,
   type TokenFile,
@@ -16,7 +18,7 @@ import {
   tokenPathOf,
   writeTokenFile,
 } from "../../../proxmox/config-folder-io.ts";
-import { storageName } from "../../../proxmox/names.ts";
+import { storageName, tokenNameOf } from "../../../proxmox/names.ts";
 import { withExamples } from "../../command-line/help.ts";
 import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
 import { parseSettings, settingSchemas } from "../../command-line/volume-settings.ts";
@@ -152,6 +154,8 @@ async function tokenFor(storage: string, options: AddOptions, exists: boolean) {
   if (tokenFile !== undefined) {
     const file = await workingToken(tokenFile);
     await requireOwnProject(configDir, storage, file);
+    const cluster = { api: tokenClient(file), project: file.project };
+    await bindToken(cluster, await proxmoxIdOf(configDir));
     return file;
   }
   const present = await presentToken(configDir, storage);
@@ -216,7 +220,7 @@ async function hasProject(options: AdminOptions, project: string): Promise<boole
 }
 
 async function makeToken(options: TokenOptions, project: string): Promise<TokenFile> {
-  const name = `proxmox-${project}`;
+  const name = tokenNameOf(project);
   const hasToken = (await ask(options, "GET /v1/api-tokens")).items.some((it) => it.name === name);
   if (hasToken && !options.replace) {
     const message = `project ${project} has a token for Proxmox already, and two clusters of Proxmox would destroy each other's disks; revoke that token with --replace if no other Proxmox uses it, or else choose another project`;
