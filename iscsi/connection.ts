@@ -12,9 +12,12 @@ import {
 } from "./login/login.ts";
 import { type LoginIdentity, type LoginRequest, loginStage } from "./login/login-request.ts";
 import { loginStatus } from "./login/login-status.ts";
+import { scsiStatus } from "./scsi/sense.ts";
+import { getsBusy } from "./session/deferred-tasks.ts";
 import { rejectReason, sendPing, sendReject } from "./session/outgoing-pdus.ts";
+import { isPausedTooLong } from "./session/paused-tasks.ts";
 import { endSession, isProofStale, loginPolicy, openSession } from "./session/portal-group.ts";
-import { receiveDataOut } from "./session/scsi-task.ts";
+import { receiveDataOut, resumeTasks } from "./session/scsi-task.ts";
 import { receivePdu } from "./session/session.ts";
 import type { Connection, PortalGroup, Session } from "./session/session-state.ts";
 import { noteSlowTask } from "./session/slow-tasks.ts";
@@ -24,6 +27,8 @@ import {
   loginTimeoutMs,
   pingAfterIdleMs,
   pingAnswerMs,
+  silenceMsMax,
+  stalledCommandMs,
 } from "./wire/limits.ts";
 import { Outbox } from "./wire/outbox.ts";
 import { common, dataOut, loginRequest, loginResponse } from "./wire/pdu.ts";
@@ -82,6 +87,10 @@ export function receiveBytes(connection: Connection, count: number): void {
   while (connection.closing === null) {
     const event = stream.next();
     if (event === null) return;
+    const { session, lastReceivedMs } = connection;
+    if (nowMs - lastReceivedMs > silenceMsMax && session?.identity.discovery === false) {
+      session.probeTag = sendPing(session);
+    }
     connection.lastReceivedMs = nowMs;
     connection.pingSentMs = null;
     if (event.ok) dispatchPdu(connection, event.pdu);
@@ -162,10 +171,22 @@ function closeConnection(connection: Connection, why: string): void {
 
 /** Called when the socket has closed. */
 export function connectionLost(connection: Connection): void {
+  const { session, closing } = connection;
+  if (closing === null && session?.loggingOut === false && !isStalled(session)) {
+    session.end = "closed";
+  }
   connection.closing = "now";
   connection.phase = "ended";
   if (connection.login !== null) endLogin(connection.login);
-  if (connection.session !== null) endSession(connection.session, "connection closed");
+  if (session !== null) endSession(session, "connection closed");
+}
+
+/** Whether the host had a reason to give up the connection, and not the disk. */
+function isStalled({ connection, portalGroup, probeTag, leaving, tasks }: Session): boolean {
+  const nowMs = portalGroup.clock.nowMs();
+  if (probeTag !== null || nowMs - connection.lastReceivedMs > silenceMsMax) return true;
+  if (leaving || portalGroup.drainDueMs !== null) return true;
+  return [...tasks.values()].some(({ receivedMs }) => nowMs - receivedMs > stalledCommandMs);
 }
 
 function receiveLogin(connection: Connection, pdu: Pdu): void {
@@ -411,7 +432,14 @@ export function checkIdle(connection: Connection, nowMs: number): void {
   }
   noteSlowTask(session, nowMs);
   const idleMs = nowMs - connection.lastReceivedMs;
-  if (session.identity.discovery) {
+  const overdue = [...session.paused.keys()].filter((task) => isPausedTooLong(task, nowMs));
+  if (overdue.length > 0 && session.probeTag !== null) {
+    // Some boot loaders answer no pings, but they reconnect.
+    closeNow(connection, "no answer to a ping");
+  } else if (overdue.length > 0 && getsBusy(session)) {
+    for (const task of overdue) task.earlyStatus = scsiStatus.busy;
+    resumeTasks(session);
+  } else if (session.identity.discovery) {
     if (idleMs > discoveryIdleMs) closeNow(connection, "discovery session is idle");
   } else if (connection.pingSentMs !== null) {
     if (nowMs - connection.pingSentMs > pingAnswerMs) closeNow(connection, "no answer to a ping");

@@ -4,6 +4,7 @@ import { pauseFor } from "../brick/platform/pause.ts";
 import type { Clock } from "../brick/platform/platform.ts";
 import type { Trace } from "../brick/platform/traces.ts";
 import { plainAddress } from "../brick/rpc/ip-address.ts";
+import type { Holds } from "../brick/volume/holds.ts";
 import type { VolumeDirectory } from "../brick/volume/volume.ts";
 import { checkIdle } from "./connection.ts";
 import { beginDrain, checkDrain } from "./drain.ts";
@@ -33,6 +34,8 @@ export interface PortalOptions {
   directory: VolumeDirectory;
   /** Which initiators may use which volumes, and how they must authenticate. */
   authority: Authority;
+  /** Makes sessions known to the cluster. */
+  holds?: Holds;
   connectionLimits?: ConnectionLimits;
   /** Memory for the running commands of all sessions. By default only each session is limited. */
   commandDataBytes?: number;
@@ -86,6 +89,7 @@ export async function startPortal(options: PortalOptions): Promise<Portal> {
   const portalGroup = makePortalGroup({
     directory: options.directory,
     authority: options.authority,
+    holds: options.holds,
     ...(options.connectionLimits !== undefined && { connectionLimits: options.connectionLimits }),
     ...(options.onNameShared !== undefined && { onNameShared: options.onNameShared }),
     commandDataBytes: options.commandDataBytes,

@@ -422,7 +422,7 @@ function startServices(
     bufferBytes: memory.parts.mirrorBufferBytes,
     refresh: () => control.refresh(),
     mappedBytes: async () => mappedBytes(await askAllStats(calls, state)),
-    useOf: (uuids) => describeUse(calls, state(), uuids),
+    useOf: (uuids) => describeUse({ platform, calls, control }, uuids),
     reportsOf: async (brick) => (await askStats(calls, brick))?.mirrors ?? [],
   });
   const repair = new Repair({

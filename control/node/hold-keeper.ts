@@ -81,6 +81,7 @@ export class HoldKeeper implements Holds {
     this.#checkSoon();
     const hold: Hold = {
       isRecorded: () => {
+        if (!entry.uses.has(use)) return false;
         const state = this.#deps.state();
         if (!hasFeature(state, "holders") || seenIn(state, entry, this.#deps.self).isRecorded) {
           return true;

@@ -1,11 +1,78 @@
 import { z } from "zod";
-import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
+import { type ClusterState, isReachable, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import { type Holder, holdersOf } from "../../brick/cluster/holders.ts";
 import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
+import { pauseFor } from "../../brick/platform/pause.ts";
+import type { Platform } from "../../brick/platform/platform.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
+import type { Control } from "../control.ts";
 import { bricksText, counted, listText } from "../state/counted-text.ts";
 import { volumesText } from "../state/snapshots/event-rules-snapshots.ts";
+
+/**
+ * Says which hosts use a volume: its holders in the cluster state. A cluster at feature level 1 has
+ * none, so there each brick is asked for the sessions of its portal.
+ */
+
+/** A host's logout is answered before it is committed. So a holder gets this long to go. */
+const logoutMsMax = 500;
+const lookAgainMs = 20;
+
+interface UsersDeps {
+  readonly platform: Platform;
+  readonly calls: Calls;
+  readonly control: Pick<Control, "state">;
+}
+
+type User = Pick<Holder, "uuid" | "port" | "awaySinceMs">;
+
+/**
+ * The sessions of the volumes whose hosts are affected. `unknown` lists the silent bricks, which
+ * may have more.
+ */
+export async function findUsers(
+  { platform: { clock }, calls, control }: UsersDeps,
+  uuids: readonly string[],
+  isAffected: (host: string) => boolean = () => true,
+): Promise<{ users: User[]; unknown: number[] }> {
+  const counts = ({ port }: User) => isAffected(initiatorNameOf(port));
+  if (!hasFeature(control.state(), "holders")) {
+    const all = await Promise.all(uuids.map((uuid) => askAllUsers(calls, control.state(), uuid)));
+    const users = uuids.flatMap((uuid, at) => all[at]!.ports.map((port) => ({ uuid, port })));
+    const unknown = [...new Set(all.flatMap((found) => found.unknown))];
+    return { users: users.filter(counts), unknown };
+  }
+  for (const untilMs = clock.nowMs() + logoutMsMax; ; await pauseFor(clock, lookAgainMs)) {
+    const users = uuids.flatMap((uuid) => holdersOf(control.state(), uuid)).filter(counts);
+    if (users.length === 0 || clock.nowMs() >= untilMs) return { users, unknown: [] };
+  }
+}
+
+export function usersText(state: ClusterState, users: readonly User[]): string {
+  const hosts = [...Map.groupBy(users, ({ port }) => initiatorNameOf(port))];
+  const names = listText(hosts.map(([host]) => host));
+  const used = `it is used by ${names} (${counted(users.length, "session")})`;
+  const [host, away] =
+    hosts.find(([, own]) => own.every(({ awaySinceMs }) => awaySinceMs !== undefined)) ?? [];
+  if (away === undefined) return used;
+  const since = new Date(Math.max(...away.map(({ awaySinceMs }) => awaySinceMs!))).toISOString();
+  const forget = `endisk volume forget-host ${volumeByUuid(state, away[0]!.uuid)?.name} ${host}`;
+  return `${used}; ${host} has been away since ${since}, and may return with unwritten data (if it has stopped, run \`${forget}\`)`;
+}
+
+/** Says which hosts use one of the volumes, or which bricks do not tell. Undefined if none. */
+export async function describeUse(deps: UsersDeps, uuids: readonly string[]) {
+  const { users, unknown } = await findUsers(deps, uuids);
+  if (users.length > 0) {
+    const [state, used] = [deps.control.state(), [...new Set(users.map(({ uuid }) => uuid))]];
+    return { text: `${volumesText(state, used)}: ${usersText(state, users)}`, isCertain: true };
+  }
+  const text = `${bricksText(unknown)} did not say whether hosts are logged in`;
+  return unknown.length === 0 ? undefined : { text, isCertain: false };
+}
 
 /** So many of the longest names fill half a message. */
 const pagePortsMax = 2048;
@@ -52,7 +119,7 @@ async function askVolumeUsers(
 }
 
 /** Collects the volume's sessions. `unknown` lists the silent bricks, which may have more. */
-export async function askAllUsers(
+async function askAllUsers(
   calls: Calls,
   state: ClusterState,
   uuid: string,
@@ -73,22 +140,4 @@ export async function askAllUsers(
     ports: [...ports].sort(),
     unknown: silent.map(({ number }) => number),
   };
-}
-
-export function usersText(ports: readonly string[]): string {
-  const hosts = [...new Set(ports.map(initiatorNameOf))];
-  return `it is used by ${listText(hosts)} (${counted(ports.length, "session")})`;
-}
-
-/** Says which hosts use one of the volumes, or which bricks do not tell. Undefined if none. */
-export async function describeUse(calls: Calls, state: ClusterState, uuids: readonly string[]) {
-  const all = await Promise.all(uuids.map((uuid) => askAllUsers(calls, state, uuid)));
-  const used = uuids.filter((_, at) => all[at]!.ports.length > 0);
-  if (used.length > 0) {
-    const text = `${volumesText(state, used)}: ${usersText(all.flatMap(({ ports }) => ports))}`;
-    return { text, isCertain: true };
-  }
-  const silent = [...new Set(all.flatMap(({ unknown }) => unknown))];
-  const text = `${bricksText(silent)} did not say whether hosts are logged in`;
-  return silent.length === 0 ? undefined : { text, isCertain: false };
 }

@@ -22,8 +22,8 @@ export interface Authority {
   /** How a login must authenticate. `targetName` is null for a discovery session. */
   proof(initiatorName: string, targetName: string | null): Proof;
   /**
-   * Whether the initiator port was using an earlier volume of this name when that volume was
-   * deleted or renamed. Such a port may not use the new volume through this target.
+   * Whether the initiator port has lost a volume by a forced command, and would take this one for
+   * the disk that it knew. Such a port may not use the volume through this target.
    */
   isOrphaned(initiatorPort: string, volumeName: string, targetName: string): boolean;
   /**

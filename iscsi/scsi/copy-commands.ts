@@ -108,7 +108,9 @@ function segmentSense(
   const { blocks } = segment;
   const from: BlockRange = { lba: segment.sourceLba, blocks };
   const to: BlockRange = { lba: segment.destinationLba, blocks };
-  if ([source, destination].some(({ unit, nexus }) => isRevoked(unit, nexus))) {
+  const isLost = ({ unit, nexus }: AttachedUnit) =>
+    isRevoked(unit, nexus) || nexus.hold?.isRecorded() === false;
+  if ([source, destination].some(isLost)) {
     return sense.copyTargetNotReachable;
   }
   if (isReserved(source, "read") || isReserved(destination, "write")) {

@@ -8,6 +8,7 @@ import {
   type UnitNotice,
   type UnitRecord,
 } from "../../brick/logical-unit/unit-record.ts";
+import type { Hold } from "../../brick/volume/holds.ts";
 import type { Volume, VolumePort } from "../../brick/volume/volume.ts";
 import { conditionCheckCommands, unitAttentionsMax } from "../wire/limits.ts";
 import { blockBytes } from "./cdb.ts";
@@ -48,6 +49,8 @@ export interface Nexus {
   readonly attentions: Sense[];
   /** EXTENDED COPY operations whose status can be queried, by list identifier. */
   readonly copies: Map<number, CopyProgress>;
+  /** What makes its session a holder of the volume. Absent without a session. */
+  hold?: Hold;
 }
 
 /** A logical unit that a session may use, and the session's nexus there. */

@@ -12,7 +12,7 @@ import {
 } from "../testing/initiator.ts";
 import { MemoryVolume, memoryDirectory } from "../testing/memory-volume.ts";
 import { drainLogoutSeconds } from "../wire/limits.ts";
-import { asyncMessage } from "../wire/pdu.ts";
+import { asyncMessage, nopIn } from "../wire/pdu.ts";
 
 /** A volume is deleted while a host uses it, and a new volume takes its name. */
 
@@ -77,7 +77,11 @@ test("a session continues if its volume is restored before the logout timeout", 
   host.takeAnswer(asyncMessage);
   assert.equal(await write(host), "5/25/00");
   await replace(old);
-  portalGroup.clock.advance(drainLogoutSeconds * 1000);
+  for (let second = 0; second < drainLogoutSeconds; second += 1) {
+    portalGroup.clock.advance(1000);
+    host.ping(Buffer.alloc(0));
+    host.takeAnswer(nopIn);
+  }
   assert.equal(host.connection.closing, null);
   await ready(host);
   assert.equal(await write(host), "none");

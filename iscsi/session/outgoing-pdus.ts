@@ -27,16 +27,18 @@ export function nextTransferTag(session: Session): number {
   return session.lastTransferTag;
 }
 
-/** Sends a NOP-In to an idle initiator. A ping does not consume a StatSN (§11.19.2). */
-export function sendPing(session: Session): void {
+/** Sends a NOP-In, and returns its transfer tag. A ping does not consume a StatSN (§11.19.2). */
+export function sendPing(session: Session): number {
+  const targetTransferTag = nextTransferTag(session);
   const { connection, expCmdSn, maxCmdSn } = session;
   connection.outbox.queuePdu(nopIn, {
     initiatorTaskTag: noTag,
-    targetTransferTag: nextTransferTag(session),
+    targetTransferTag,
     statSn: connection.statSn,
     expCmdSn,
     maxCmdSn,
   });
+  return targetTransferTag;
 }
 
 /** The event codes of an Asynchronous Message (RFC 7143 §11.9.1). */

@@ -3,6 +3,7 @@ import type { Log } from "../../brick/platform/log-levels.ts";
 import type { Clock } from "../../brick/platform/platform.ts";
 import type { Trace } from "../../brick/platform/traces.ts";
 import { withHostFor } from "../../brick/rpc/address.ts";
+import { type Holds, noHolds } from "../../brick/volume/holds.ts";
 import { SlowCommands } from "../../brick/volume/slow-commands.ts";
 import type { VolumeDirectory } from "../../brick/volume/volume.ts";
 import { type Authority, grantIdOf } from "../login/authority.ts";
@@ -18,7 +19,7 @@ import { abortTasks } from "./abort-tasks.ts";
 import { sessionRefusal } from "./admission.ts";
 import { type ConnectionLimits, connectionLimitsDefault } from "./connection-limits.ts";
 import { LoginLog } from "./login-log.ts";
-import { attachLuns, detach, isOrphanOf, volumesOf } from "./session-luns.ts";
+import { attachLuns, detach, isOrphanOf, useOf, volumesOf } from "./session-luns.ts";
 import type { Connection, PortalGroup, Session, TargetMetrics } from "./session-state.ts";
 
 /** The sessions of one portal: which logins are admitted, how sessions begin and end. */
@@ -30,6 +31,7 @@ export const nameSharedEveryMs = 10 * 60_000;
 export interface PortalGroupOptions {
   directory: VolumeDirectory;
   authority: Authority;
+  holds?: Holds | undefined;
   connectionLimits?: ConnectionLimits;
   commandDataBytes?: number | undefined;
   tag: number;
@@ -48,6 +50,7 @@ export function makePortalGroup(options: PortalGroupOptions): PortalGroup {
     connectionLimits: connectionLimitsDefault,
     onNameShared: () => {},
     ...options,
+    holds: options.holds ?? noHolds,
     freeDataBytes: options.commandDataBytes ?? Number.MAX_SAFE_INTEGER,
     trace,
     slow: new SlowCommands({ clock, log, trace }),
@@ -135,7 +138,7 @@ function admit(
   if (first === undefined) {
     if (view === "absent") return refuse(loginStatus.notFound, `there is no target ${targetName}`);
     if (!isOrphanOf(portalGroup, identity, view)) return refuse(loginStatus.notFound);
-    const why = `its volume was deleted or renamed, and ${targetName} is a new one: log out and log in again; QEMU needs another initiator name or volume name for a day`;
+    const why = `a forced command has ended its session at ${targetName}, and this may be that session: stop all that used the disk there, and run \`endisk volume forget-host VOLUME ${initiatorName}\``;
     return refuse(loginStatus.removed, why);
   }
   // A session that replaces an older one is always admitted.
@@ -143,7 +146,9 @@ function admit(
   const provenGrantId = grantIdOf(portalGroup.authority.proof(initiatorName, targetName));
   const { sessions, connectionLimits } = portalGroup;
   const host = { ...identity, provenGrantId };
-  const full = sessionRefusal(sessions.values(), connectionLimits, host, first.info.project);
+  const full =
+    sessionRefusal(sessions.values(), connectionLimits, host, first.info.project) ??
+    portalGroup.holds.refusal(useOf(identity, first));
   return full === null ? null : refuse(loginStatus.outOfResources, full);
 }
 
@@ -257,6 +262,8 @@ function newSession(
     fence: null,
     held: new NumberMap(),
     waiting: [],
+    paused: new Map(),
+    probeTag: null,
     admittedTasks: 0,
     admittedBytes: 0,
     orderedAdmitted: false,
@@ -266,6 +273,7 @@ function newSession(
     loggingOut: false,
     leaving: false,
     ended: false,
+    end: "lost",
     onSettled: [],
   };
 }
@@ -308,7 +316,7 @@ function forget(session: Session): void {
   portalGroup.sessions.delete(session.tsih);
   const key = nexusKey(identity);
   if (portalGroup.nexuses.get(key) === session) portalGroup.nexuses.delete(key);
-  for (const lun of session.luns.values()) detach(portalGroup, lun);
+  for (const lun of session.luns.values()) detach(portalGroup, lun, session.end);
   session.luns.clear();
   portalGroup.metrics?.sessions(portalGroup.sessions.size);
   for (const action of session.onSettled) action();

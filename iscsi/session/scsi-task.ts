@@ -17,6 +17,7 @@ import { dataOut, scsiCommand } from "../wire/pdu.ts";
 import type { Pdu } from "../wire/pdu-stream.ts";
 import { serialAdd } from "../wire/serial32.ts";
 import { deferredBefore, deferTask, getsBusy, mayDefer } from "./deferred-tasks.ts";
+import { mustPause } from "./paused-tasks.ts";
 import { ResultSender } from "./result-sender.ts";
 import { type Connection, type ScsiTask, type Session, taskAttribute } from "./session-state.ts";
 import { acceptDataOut, acceptImmediateData, hasAllData, sendR2ts } from "./transfer.ts";
@@ -201,6 +202,7 @@ export function advanceTask(task: ScsiTask): void {
     sendR2ts(task);
     return;
   }
+  if (task.failure === null && mustPause(task)) return;
   task.state = "running";
   assert(
     task.attribute !== taskAttribute.ordered || task.session.admittedTasks === 1,
@@ -228,6 +230,11 @@ export function retryTasks(session: Session, pingTag: number): void {
     task.state = "receiving";
     advanceTask(task);
   }
+}
+
+/** Runs the paused tasks that need not wait any longer. */
+export function resumeTasks(session: Session): void {
+  for (const task of [...session.paused.keys()]) if (task.state === "receiving") advanceTask(task);
 }
 
 function runTask(task: ScsiTask): ScsiResult | Promise<ScsiResult> {
@@ -329,6 +336,7 @@ export function removeTask(task: ScsiTask): void {
   const wasHeld = task.state === "held";
   task.state = "ended";
   session.tasks.delete(task.tag);
+  session.paused.delete(task);
   if (task.immediate) session.immediateTasks -= 1;
   // Free the command window slot. That of an out-of-order command is freed when its CmdSN is due.
   else if (!wasHeld) session.maxCmdSn = serialAdd(session.maxCmdSn, 1);

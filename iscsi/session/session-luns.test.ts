@@ -362,6 +362,7 @@ test("commands that wait for memory delay no other LUN, and only multipath gets 
   assert.equal(stuck.mock.callCount(), 2, "the short read does not pass the long one");
   const laterMs = portalGroup.clock.nowMs() + memoryWaitMsMax + 1;
   t.mock.method(portalGroup.clock, "nowMs", () => laterMs);
+  initiator.connection.lastReceivedMs = laterMs;
   read(lun3, 512);
   assert.deepEqual(initiator.takeAnswers(), []);
   initiator.command(Buffer.from("a30a00000000000000000000", "hex"), flat300);

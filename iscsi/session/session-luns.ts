@@ -1,5 +1,6 @@
 import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { sameNexus, type UnitRecord } from "../../brick/logical-unit/unit-record.ts";
+import type { SessionEnd, VolumeUse } from "../../brick/volume/holds.ts";
 import type { Volume } from "../../brick/volume/volume.ts";
 import type { TargetView } from "../login/authority.ts";
 import type { LoginIdentity } from "../login/login-request.ts";
@@ -17,6 +18,7 @@ import {
 import { sense } from "../scsi/sense.ts";
 import { lunsPerSessionMax, nexusLossRetriesMax, nexusLossRetryMs } from "../wire/limits.ts";
 import { answerTasksAborted, cancelTasks, clearTasks } from "./abort-tasks.ts";
+import { resumeTasks } from "./scsi-task.ts";
 import type { PortalGroup, ScsiTask, Session } from "./session-state.ts";
 
 /**
@@ -40,7 +42,7 @@ export function volumesOf(portalGroup: PortalGroup, identity: LoginIdentity): Ma
   return volumes;
 }
 
-/** Whether the initiator port used a deleted volume whose name now belongs to a new one. */
+/** Whether the initiator port has lost a volume of the target by a forced command. */
 export function isOrphanOf(
   portalGroup: PortalGroup,
   identity: LoginIdentity,
@@ -65,9 +67,15 @@ function attach(session: Session, volume: Volume): AttachedUnit {
   const { portalGroup, identity } = session;
   const unit = openUnit(portalGroup, volume);
   const nexus = addNexus(unit, initiatorPortOf(identity), session.questionsAsked);
+  nexus.hold = portalGroup.holds.begin(useOf(identity, volume), () => resumeTasks(session));
   // Release a RESERVE(6) left from before this portal restarted, since its session was lost.
   if (holdsReserve6(unit, nexus)) releaseReserve6(portalGroup, unit, nexus, 0);
   return { unit, nexus };
+}
+
+export function useOf(identity: LoginIdentity, { info: { uuid, name } }: Volume): VolumeUse {
+  const isByName = identity.targetName === targetNameOf(name);
+  return { uuid, initiatorPort: initiatorPortOf(identity), name: isByName ? name : undefined };
 }
 
 function openUnit(portalGroup: PortalGroup, volume: Volume): LogicalUnit {
@@ -110,7 +118,12 @@ function applyRecord(
 }
 
 /** Removes a session's nexus from the unit. Its tasks there must have finished. */
-export function detach(portalGroup: PortalGroup, { unit, nexus }: AttachedUnit): void {
+export function detach(
+  portalGroup: PortalGroup,
+  { unit, nexus }: AttachedUnit,
+  end: SessionEnd,
+): void {
+  nexus.hold?.end(end);
   unit.nexuses.delete(nexus);
   if (holdsReserve6(unit, nexus)) releaseReserve6(portalGroup, unit, nexus, 0);
   if (unit.nexuses.size > 0) return;
@@ -175,11 +188,12 @@ export function refreshLuns(session: Session): boolean {
     changed = true;
     session.luns.delete(lun);
     const tasks = [...session.tasks.values()].filter((task) => task.nexus === at.nexus);
-    cancelTasks(tasks, () => detach(portalGroup, at));
+    cancelTasks(tasks, () => detach(portalGroup, at, "lost"));
   }
   if (changed || added.size > 0) {
     attachLuns(session, added);
     for (const { nexus } of kept) queueAttention(nexus, sense.reportedLunsChanged);
   }
+  resumeTasks(session);
   return volumes.size > 0;
 }

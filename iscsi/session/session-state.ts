@@ -4,6 +4,7 @@ import type { Stage, StageTimes } from "../../brick/metrics/stage-times.ts";
 import type { Log } from "../../brick/platform/log-levels.ts";
 import type { Clock } from "../../brick/platform/platform.ts";
 import type { Trace } from "../../brick/platform/traces.ts";
+import type { Holds, SessionEnd } from "../../brick/volume/holds.ts";
 import type { SlowCommands } from "../../brick/volume/slow-commands.ts";
 import type { HostConnection, VolumeDirectory, VolumeTask } from "../../brick/volume/volume.ts";
 import type { Authority } from "../login/authority.ts";
@@ -66,6 +67,7 @@ export interface PortalGroup {
   readonly slow: SlowCommands;
   readonly metrics: TargetMetrics | null;
   readonly authority: Authority;
+  readonly holds: Holds;
   readonly connectionLimits: ConnectionLimits;
   /** The memory that is left for commands' data. The sessions' least shares can overdraw it. */
   freeDataBytes: number;
@@ -170,6 +172,10 @@ export interface Session {
   readonly held: NumberMap<() => void>;
   /** Tasks that wait for memory or for an ORDERED command, in order. */
   readonly waiting: ScsiTask[];
+  /** Tasks that have their data and may not run yet, in order, with the time since when. */
+  readonly paused: Map<ScsiTask, number>;
+  /** The transfer tag of the ping that was sent after a long silence, until it is answered. */
+  probeTag: number | null;
   admittedTasks: number;
   admittedBytes: number;
   orderedAdmitted: boolean;
@@ -182,6 +188,8 @@ export interface Session {
   /** True once the session has been asked to log out because it has no volume left. */
   leaving: boolean;
   ended: boolean;
+  /** How the session has ended, or would end now. */
+  end: SessionEnd;
   /** Callbacks to run once the session has ended and its last task has finished. */
   readonly onSettled: (() => void)[];
 }

@@ -4,6 +4,7 @@ import fc from "fast-check";
 import type { VolumeTask } from "../../brick/volume/volume.ts";
 import { checkIdle } from "../connection.ts";
 import {
+  type Answer,
   attach,
   pattern,
   read10,
@@ -15,7 +16,7 @@ import {
   write10,
 } from "../testing/initiator.ts";
 import type { MemoryVolume } from "../testing/memory-volume.ts";
-import { commandWindow, pingAfterIdleMs, pingAnswerMs } from "../wire/limits.ts";
+import { commandWindow, pauseMsMax, pingAfterIdleMs, pingAnswerMs } from "../wire/limits.ts";
 import {
   asyncMessage,
   dataIn,
@@ -370,6 +371,32 @@ test("an idle connection is pinged, and dropped if it does not answer", async ()
   initiator.takeAnswer(nopIn);
   later(pingAnswerMs + 1);
   assert.equal(connection.closing, "now");
+});
+
+test("a write that comes after a long silence waits for the answer to a new ping", async () => {
+  for (const isAlive of [true, false]) {
+    const { initiator, portalGroup, volume } = await attach();
+    const { clock } = portalGroup;
+    const answer = ({ values: { targetTransferTag } }: Answer) => {
+      const pong = { immediate: true, initiatorTaskTag: noTag, targetTransferTag };
+      initiator.send(nopOut, { ...pong, cmdSn: initiator.cmdSn });
+    };
+    clock.ms += pingAfterIdleMs + 1;
+    checkIdle(initiator.connection, clock.ms);
+    const early = initiator.takeAnswer(nopIn);
+    // The network delivers both only when the host has failed over.
+    clock.ms = 15_000;
+    initiator.command(write10(0, 1), { write: true, expectedLength: 512 }, Buffer.alloc(512, 1));
+    answer(early);
+    await settled();
+    const fresh = initiator.takeAnswer(nopIn);
+    if (isAlive) answer(fresh);
+    else checkIdle(initiator.connection, (clock.ms += pauseMsMax + 1));
+    await settled();
+    const read = await volume.read(0, 512);
+    assert.equal(read.ok && read.buffers[0]![0], isAlive ? 1 : 0);
+    assert.equal(initiator.connection.closing, isAlive ? null : "now");
+  }
 });
 
 test("an asynchronous message carries the logout request and its timeout", async () => {

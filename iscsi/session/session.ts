@@ -15,12 +15,12 @@ import {
   textRequest,
 } from "../wire/pdu.ts";
 import type { Pdu } from "../wire/pdu-stream.ts";
-import { serialAdd, serialWithin } from "../wire/serial32.ts";
+import { serialAdd, serialLess, serialWithin } from "../wire/serial32.ts";
 import { abortTasks } from "./abort-tasks.ts";
 import { releaseHeld } from "./command-order.ts";
 import { rejectReason, sendReject, sequenceNumbers } from "./outgoing-pdus.ts";
 import { coldReset, endSession } from "./portal-group.ts";
-import { makeTask, queueTask, receiveDataOut, retryTasks } from "./scsi-task.ts";
+import { makeTask, queueTask, receiveDataOut, resumeTasks, retryTasks } from "./scsi-task.ts";
 import { type Session, taskAttribute } from "./session-state.ts";
 import { manageTasks } from "./task-management.ts";
 import { receiveText } from "./text-exchange.ts";
@@ -165,7 +165,10 @@ function receiveNopOut(session: Session, pdu: Pdu): void {
   // A NOP-Out without a task tag answers our ping. Its arrival has already reset the idle timer.
   if (tag === noTag) {
     const pingTag = fields.targetTransferTag.get(pdu.bhs);
-    if (pingTag !== noTag) retryTasks(session, pingTag);
+    if (pingTag === noTag) return;
+    if (!serialLess(pingTag, session.probeTag ?? pingTag)) session.probeTag = null;
+    retryTasks(session, pingTag);
+    resumeTasks(session);
     return;
   }
   const dataLength = Math.min(pdu.dataLength, session.parameters.initiatorDataBytesMax);
@@ -221,6 +224,8 @@ function receiveLogout(session: Session, pdu: Pdu): void {
     return;
   }
   session.loggingOut = true;
+  // A host that was asked to log out keeps its disk, and logs in again.
+  if (!session.leaving && session.portalGroup.drainDueMs === null) session.end = "loggedOut";
   abortTasks([...session.tasks.values()], answer);
 }
 

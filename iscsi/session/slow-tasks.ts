@@ -14,7 +14,12 @@ export function noteSlowTask({ tasks, identity, portalGroup }: Session, nowMs: n
   portalGroup.slow.note({ volume, command: "command", sinceMs: task.receivedMs }, () => cause);
 }
 
-function waitInSession({ state, session }: ScsiTask, host: string): string | null {
+function waitInSession(task: ScsiTask, host: string): string | null {
+  const { state, session } = task;
+  if (session.paused.has(task)) {
+    if (session.probeTag !== null) return `host ${host} to answer a ping`;
+    return `the cluster to record the session of host ${host}`;
+  }
   if (state === "receiving") return `host ${host} to send its data`;
   if (state === "held") return `host ${host} to send a command with an earlier CmdSN`;
   if (state === "fenced") return `a reset that host ${host} has asked for`;

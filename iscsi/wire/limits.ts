@@ -51,9 +51,19 @@ export const nexusLossRetriesMax = 60;
 export const nexusLossRetryMs = 5_000;
 
 /** An initiator that has been silent for this long gets a ping. */
-export const pingAfterIdleMs = 15_000;
+export const pingAfterIdleMs = 3_000;
 /** The connection is closed if the ping is not answered within this time. */
-export const pingAnswerMs = 15_000;
+export const pingAnswerMs = 27_000;
+/**
+ * After a silence of this length, the host may have given the connection up, and what arrives may
+ * be old. `endisk attach` gives a path up after 10 s, and fails over after 15 s.
+ */
+export const silenceMsMax = 8_000;
+assert(silenceMsMax >= 2 * pingAfterIdleMs);
+/** How long a command waits for its session to become a holder, or for the answer to a ping. */
+export const pauseMsMax = 10_000;
+/** A host that closes its connection over a command of this age is likely to send it again. */
+export const stalledCommandMs = 4_000;
 export const discoveryIdleMs = 120_000;
 export const idleCheckMs = 1_000;
 /** How long initiators have to log out after they were asked to. */

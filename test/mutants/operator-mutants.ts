@@ -2,13 +2,6 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Each mutant stops or misleads an operator who has done nothing wrong. */
 export const operatorMutants: readonly Mutant[] = [
-  {
-    name: "operator: a brick that is down is asked for its hosts for ever",
-    file: "control/node/volume-users.ts",
-    text: "clusterTimeMs - brick.downSinceMs < hostsReturnMs",
-    instead: "clusterTimeMs > 0",
-    caughtBy: ["test/sim/verbs/brick-down.long.test.ts"],
-  },
   ...inFile("tools/endisk/client/find-cluster.test.ts", [
     {
       name: "operator: a restart adds bricks to a small cluster",

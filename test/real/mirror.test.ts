@@ -104,6 +104,10 @@ async function failBack(context: TestContext, differingBytes: number): Promise<v
   await bern.start();
   await waitUntil(bern, ({ role }) => role === "fenced");
   await bern.endisk("mirror", "demote", "db");
+  // The load lost its sessions with the site, and the cluster cannot know that it has stopped.
+  for (const volume of ["data", "log"]) {
+    await bern.endisk("volume", "forget-host", volume, "iqn.2026-11.endisk.test:load");
+  }
   await bern.endisk("mirror", "failover", "db");
   const sentBytes = carriedBytes() - bytesBefore;
   context.diagnostic(

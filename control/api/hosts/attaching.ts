@@ -6,10 +6,9 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { versionRefusal } from "../../../brick/format-versions.ts";
-import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { isSameSecret } from "../../../brick/same-secret.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
-import { askAllUsers, usersText } from "../../node/volume-users.ts";
+import { findUsers, usersText } from "../../node/volume-users.ts";
 import { apply } from "../../state/cluster-machine.ts";
 import type { Command } from "../../state/commands.ts";
 import { listsHostRecord } from "../../state/hosts/access.ts";
@@ -181,20 +180,15 @@ async function register(
  * A volume's first grant ends its loopback access. The holder of a token cannot force that on a
  * host which is logged in. So unlike `checkUse`, this does not let a silent brick stop the caller.
  */
-async function checkLoopbackUse(
-  { calls, control }: BrickNode,
-  { uuid, name }: VolumeRecord,
-  command: Command,
-) {
-  const before = control.state();
+async function checkLoopbackUse(node: BrickNode, { uuid, name }: VolumeRecord, command: Command) {
+  const before = node.control.state();
   const { state: after } = apply(before, command);
   const loses = (host: string) => losesAccess(before, after, uuid, host);
   // "" stands for any host without a grant.
   if (!loses("")) return;
-  const { ports } = await askAllUsers(calls, before, uuid);
-  const cut = ports.filter((port) => loses(initiatorNameOf(port)));
+  const { users: cut } = await findUsers(node, [uuid], loses);
   if (cut.length === 0) return;
-  const message = `cannot attach volume ${name}: that ends its loopback access, and ${usersText(cut)}; log out there, and give this token again`;
+  const message = `cannot attach volume ${name}: that ends its loopback access, and ${usersText(before, cut)}; log out there, and give this token again`;
   throw new Refusal("conflict", message);
 }
 

@@ -1,19 +1,19 @@
 import type { VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
-import { askAllUsers, usersText } from "../../node/volume-users.ts";
+import { findUsers, usersText } from "../../node/volume-users.ts";
 import { bricksText } from "../../state/counted-text.ts";
 import { orphansPerVolumeMax } from "../../state/volumes/deletion-commands.ts";
 import { Refusal } from "../admin/refusal.ts";
 
 /**
- * Some commands take a volume or its data from its hosts, and are refused while it is in use. Only
- * the portals know their sessions, so all bricks are asked.
+ * Some commands take a volume or its data from its hosts, and are refused while it has holders,
+ * connected or away. If they are forced, the state machine ends the sessions (holder-fences.ts).
  *
- * A brick that is down cannot answer, and must not block the operator. Its lease has expired, so it
- * serves no host, but its hosts are about to log in again, there or elsewhere. So the check gives
- * them `hostsReturnMs` for that, and then ignores the brick.
+ * At feature level 1 only the portals know their sessions. The hosts of a brick that is down get
+ * `hostsReturnMs` to log in again, there or elsewhere, and then the check ignores that brick.
  */
 
 /** Long enough for a brick to be declared down, and for its hosts to log in again. */
@@ -21,9 +21,9 @@ const waitMsMax = 25_000;
 const askAgainMs = 200;
 
 /**
- * Checks that no host uses the volume, and otherwise refuses with `conflict`, or with `unavailable`
- * if a running brick does not answer. With `force`, it returns the hosts' ports instead. Only
- * the hosts for which `isAffected` holds count.
+ * Refuses with `conflict` if a host for which `isAffected` holds uses the volume, unless `force`
+ * is set. It changes nothing. At feature level 1, it refuses with `unavailable` if a running brick
+ * does not answer, and with `force` it returns the ports that the command must make orphans of.
  */
 export async function checkUse(
   node: BrickNode,
@@ -32,15 +32,16 @@ export async function checkUse(
   force: boolean,
   isAffected: (host: string) => boolean = () => true,
 ): Promise<string[]> {
+  if (force && hasFeature(node.control.state(), "holders")) return [];
   const { clock } = node.platform;
   const untilMs = clock.nowMs() + waitMsMax;
   const refusal = `cannot ${action} volume ${name}`;
   for (;;) {
-    const { ports: all, unknown } = await askAllUsers(node.calls, node.control.state(), uuid);
-    const ports = all.filter((port) => isAffected(initiatorNameOf(port)));
+    const { users, unknown } = await findUsers(node, [uuid], isAffected);
+    const ports = users.map(({ port }) => port);
     if (force || ports.length + unknown.length === 0) return portsToRemember(ports);
     if (ports.length > 0) {
-      const message = `${refusal}: ${usersText(ports)}; log out there first, or use --force`;
+      const message = `${refusal}: ${usersText(node.control.state(), users)}; log out there first, or use --force`;
       throw new Refusal("conflict", message);
     }
     if (clock.nowMs() >= untilMs) {

@@ -2,12 +2,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { z } from "zod";
 import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
+import { holdersOf } from "../../../brick/cluster/holders.ts";
 import { isClosedToHosts } from "../../../brick/cluster/records/mirrors.ts";
+import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { type RouteName, warningsIn } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { accessRule } from "../../../control/state/hosts/access.ts";
+import { isOrphaned } from "../../../control/state/hosts/orphans.ts";
 import { safeguardsOf } from "../../../control/state/volumes/safeguards.ts";
+import { holdVolume } from "../rules/testing/hosts.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { exampleSites, examplesOf, independentRoutes, routeNames } from "../verbs/every-verb.ts";
 import { beginOperating } from "../verbs/operator.ts";
 
@@ -39,13 +44,20 @@ test("no route takes a disk from a host at any site unasked, or ends a protectio
   const examples = await world.complete(examplesOf(operator, changes));
   const planned = { name: await world.complete(operator.secondaryMirror()) };
   examples.push({ route: "POST /v1/mirrors/{name}/failover", fields: planned });
-  for (const site of sites) {
-    site.node(1).usersOf = (uuid) => hostsOf(site.state, uuid).map((host) => `${host},i,0x01`);
-  }
+  let sessionCount = 0;
+  const logIn = async (site: SimCluster) => {
+    const holds = Object.values(site.state.volumes).flatMap(({ uuid }) =>
+      hostsOf(site.state, uuid)
+        .filter((host) => !holdersOf(site.state, uuid).some(({ port }) => port.startsWith(host)))
+        .map((host) => holdVolume(site.node(1), uuid, `${host},i,0x${(sessionCount += 1)}`)),
+    );
+    await site.until(() => holds.every((hold) => hold.isRecorded()));
+  };
   const disks = () => sites.flatMap(({ state }) => disksIn(state));
   const wrong: string[] = [];
   const counts = { refusals: 0, warnings: 0 };
   for (const { route, fields } of examples) {
+    for (const site of sites) await logIn(site);
     const [before, had] = [cluster.state, disks()];
     let reply = await world.complete(operator.ask(route, fields));
     // The other site learns of a change after the answer.
@@ -76,13 +88,21 @@ test("no route takes a disk from a host at any site unasked, or ends a protectio
   assert.ok(counts.refusals >= 9 && counts.warnings >= 3, JSON.stringify(counts));
 });
 
+async function logInAt(cluster: SimCluster, name: string, ports: readonly string[]) {
+  await cluster.until(() => cluster.node(1).control.state().version >= cluster.state.version);
+  const { uuid } = cluster.state.volumes[name]!;
+  const holds = ports.map((port) => holdVolume(cluster.node(1), uuid, port));
+  await cluster.until(() => holds.every((hold) => hold.isRecorded()));
+  return holds;
+}
+
 test("a change of access is refused only for the hosts that it would cut off", async () => {
   const { cluster, world, operator, order, refusal } = await begin();
   const [allow, deny] = ["POST /v1/volumes/{name}/allow", "POST /v1/volumes/{name}/deny"] as const;
   const grant = await world.complete(operator.access());
   const other = { ...grant, to: await world.complete(operator.host()) };
   const everyone = { ...grant, to: "everyone" };
-  cluster.node(1).usersOf = () => [`${grant.to},i,0x01`];
+  const [hold] = await logInAt(cluster, grant.name, [`${grant.to},i,0x01`]);
   await order(allow, { ...grant, lun: 1 });
   for (const terms of [{ lun: 1, readOnly: true }, { lun: 2 }, { lun: null }]) {
     assert.match(await refusal(allow, { ...grant, ...terms }), /^conflict: .* is used by/);
@@ -90,20 +110,26 @@ test("a change of access is refused only for the hosts that it would cut off", a
   await order(allow, other);
   await order(deny, other);
   await order(allow, everyone);
-  cluster.node(1).usersOf = () => [`${visitor},i,0x01`];
+  hold!.end("loggedOut");
+  await logInAt(cluster, grant.name, [`${visitor},i,0x01`]);
   assert.match(await refusal(deny, everyone), /used by \S+visitor \(1 session/);
 });
 
-test("thousands of sessions of one host do not hide that of another", async () => {
-  const { cluster, world, operator, order, refusal } = await begin();
-  const grant = await world.complete(operator.access());
-  const port = `${grant.to},i,0x01`;
-  const crowd = Array.from({ length: 2500 }, (_, at) => `iqn.1990-01.example:crowd,i,0x${at}`);
-  cluster.node(1).usersOf = () => [...crowd, port];
-  assert.match(await refusal("POST /v1/volumes/{name}/deny", grant), /is used by .*\(1 session/);
-  await order("POST /v1/volumes/{name}/delete", { name: grant.name, force: true });
-  assert.ok(cluster.state.orphans.some(({ initiatorPort }) => initiatorPort === port));
-});
+for (const level of [1, 2]) {
+  test(`thousands of sessions of one host do not hide that of another, at level ${level}`, async () => {
+    const levelsOf = () => ({ ...ownLevels, newest: level });
+    const cluster = await SimCluster.start({ bricks: 1, copies: 1, shardCount: 1, levelsOf });
+    const [name, port] = [volumeName, `${visitor},i,0x01`];
+    const crowd = Array.from({ length: 2500 }, (_, at) => `iqn.1990-01.example:crowd,i,0x${at}`);
+    cluster.node(1).usersOf = () => [...crowd, port];
+    await logInAt(cluster, name, [...crowd, port]);
+    const refusal = await cluster.refusal("POST /v1/volumes/{name}/delete", { name });
+    assert.match(refusal, /is used by .*visitor/);
+    await cluster.api("POST /v1/volumes/{name}/delete", { name, force: true });
+    assert.ok(isOrphaned(cluster.state, port, name));
+    assert.equal(isOrphaned(cluster.state, crowd.at(-1)!, name), level === 2);
+  });
+}
 
 /** Two of these never share a name: it is a number, a random id, or refused when it is taken. */
 const uniquelyNamed =

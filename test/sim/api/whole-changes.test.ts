@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { type RouteName, warningsIn } from "../../../control/api/client/api-call.ts";
+import { holdVolume } from "../rules/testing/hosts.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { exampleSites, examplesOf, independentRoutes } from "../verbs/every-verb.ts";
@@ -98,14 +99,12 @@ test("a host whose grant is refused is not added, and one that is in use keeps a
   assert.equal(cluster.state.initiators[rival.to], undefined);
 
   const used = await order("POST /v1/volumes", { name: "used", sizeBytes, hosts: [to] });
-  const node = cluster.node(1);
-  const { usersOf } = node;
-  node.usersOf = (uuid) => (uuid === used.uuid ? [`${to},i,0x01`] : []);
+  const hold = holdVolume(cluster.node(1), used.uuid, `${to},i,0x01`);
+  await cluster.until(() => hold.isRecorded());
   const removal = { name: to, deny: true };
   assert.match(await refusal("POST /v1/hosts/{name}/remove", removal), /is used by/);
   assert.equal((await order("GET /v1/hosts/{name}", { name: to })).volumes.length, 2);
   await order("POST /v1/hosts/{name}/remove", { ...removal, force: true });
-  node.usersOf = usersOf;
   assert.match(await refusal("GET /v1/hosts/{name}", { name: to }), /^not_found/);
 });
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { mbrHead } from "../../../brick/logical-unit/testing/disk-heads.ts";
+import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
@@ -24,8 +25,9 @@ test("a shrunk volume keeps its remaining data, and grows again with zeros", asy
   await disk.verify({ through: 3 });
 });
 
-test("a volume in use shrinks only with force, and a refused shrink loses no data", async () => {
-  const cluster = await SimCluster.start({ volumeBytes: 64 * MiB });
+test("at level 1, a volume in use shrinks only with force, and a refused shrink loses no data", async () => {
+  const levelsOf = () => ({ ...ownLevels, newest: 1 });
+  const cluster = await SimCluster.start({ volumeBytes: 64 * MiB, levelsOf });
   const { disk } = cluster;
   const resize = (sizeBytes: number, force: boolean) =>
     cluster.ask("POST /v1/volumes/{name}/resize", {

@@ -65,18 +65,18 @@ test("both sites report a name that cannot follow, until it can", async () => {
   assert.deepEqual([namesAt(scene, oslo), oslo.state.volumes.taken!.uuid], ["data log", own]);
   assert.match(await bern.problems(), /^mirror_names_differ: .* taken is data there/);
   assert.match(await oslo.problems(), /^mirror_names_differ: .* data is taken there/);
-  oslo.logIn("log");
+  await oslo.logIn("log");
   await oslo.call(rename, { name: "taken", to: "aside" });
   await sites.run(7000);
   assert.equal(namesAt(scene, oslo), "taken log");
-  oslo.logIn();
+  await oslo.logIn();
   await untilNamed(scene, "taken data");
 });
 
 test("a volume cannot join while a host keeps its name taken at the secondary", async () => {
   const scene = await MirrorScene.begin("async", {}, small);
   const { bern, oslo } = scene;
-  oslo.logIn("log");
+  await oslo.logIn("log");
   await bern.call(rename, { name: "log", to: "old" });
   await bern.createVolume("log");
   const why = await bern.refusal("POST /v1/mirrors/{name}/set", { name, add: ["log"] });
@@ -234,10 +234,10 @@ test("a site gets no volume that is not offered to it, in use, or unfit", async 
   await oslo.call(offer, own);
   assert.match(await claim({ sizeBytes: MiB }), /has 128MiB, and the primary's only 1MiB/);
   assert.match(await claim({ isEncrypted: true }), /is not encrypted/);
-  oslo.logIn("own");
+  await oslo.logIn("own");
   assert.match(await claim(), /used by iqn/);
   assert.match(await oslo.refusal(offer, own), /used by iqn/);
-  oslo.logIn();
+  await oslo.logIn();
   await oslo.call(offer, { ...own, withdraw: true });
   assert.match(await claim(), /has a volume own already/);
   await oslo.call(offer, own);

@@ -88,7 +88,7 @@ test("each command that stops the primary names the hosts that use it, unless to
   ] as const;
   for (const [at, route, fields] of commands) {
     const scene = await MirrorScene.begin("async", {}, small);
-    scene.bern.logIn("log");
+    await scene.bern.logIn("log");
     const why = await scene[at].refusal(route, { name, ...fields });
     assert.match(why, /volume log: it is used by iqn.2026-11.example:sql .* use --disconnect$/);
     await scene.good("write", 0);
@@ -101,11 +101,11 @@ test("a pending failover is given up for a host that has logged in since, unless
   const scene = await MirrorScene.begin("async", {}, small);
   const { bern, oslo } = scene;
   for (const disconnect of [false, true]) {
-    bern.logIn();
+    await bern.logIn();
     const asks = scene.holdBack(oslo, ({ body }) => body.includes("handOver"));
     await oslo.call(failover, { name });
     await scene.until(() => asks.count() > 0);
-    bern.logIn("log");
+    await bern.logIn("log");
     await oslo.call(failover, { name, disconnect });
     oslo.crash();
     asks.drop();

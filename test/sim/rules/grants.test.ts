@@ -92,7 +92,7 @@ test("an exclusive grant ends the sessions of a new volume, and a plain one keep
     const own = await openSession(cluster, 1, oldHost, null);
     const stranger = await openSession(cluster, 2, nextHost, null);
     await cluster.api("POST /v1/hosts", { name: oldHost });
-    await allow(cluster, oldHost, { exclusive });
+    await allow(cluster, oldHost, { exclusive, force: true });
     await cluster.run(50);
     assert.deepEqual([own.isEnded, stranger.isEnded], [exclusive, true]);
   }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { collectUntil, hasTwoCopies, isRepairIdle, startWithData } from "../testing/replication.ts";
@@ -32,9 +33,10 @@ test("a deleted volume survives garbage collection and the loss of a brick", asy
   await cluster.disk.verify();
 });
 
-/** Kills brick 3, then starts to delete the volume. */
+/** Kills brick 3, then starts to delete the volume. At feature level 1, that asks the bricks. */
 async function deleteAfterKill(isUsed: boolean) {
-  const cluster = await SimCluster.start();
+  const levelsOf = () => ({ ...ownLevels, newest: 1 });
+  const cluster = await SimCluster.start({ levelsOf });
   const { world } = cluster;
   if (isUsed) await world.complete(cluster.volumeAt(3)!.write(0, [Buffer.alloc(512, 1)]));
   cluster.crash(3);

@@ -389,6 +389,7 @@ function openPortal(
       announce: identity.announce,
       tag: identity.number,
       directory: node.volumes,
+      holds: node.holds,
       authority,
       connectionLimits: limits,
       commandDataBytes,

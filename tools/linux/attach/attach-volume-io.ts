@@ -182,7 +182,7 @@ export async function detachVolume(
   // Anybody can forge a refusal, so even "does not know this host" proves nothing.
   if (left?.ok === false) {
     const { initiator } = record;
-    const commands = `\`endisk volume deny ${volume} ${initiator}\` and \`endisk host remove ${initiator}\``;
+    const commands = `\`endisk volume deny ${volume} ${initiator} --force\` and \`endisk host remove ${initiator}\``;
     note(`${left.fault.message}; if \`endisk host list\` there shows this host, run ${commands}`);
   }
   forgetAttachment(host, volume);

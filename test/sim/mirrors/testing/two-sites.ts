@@ -3,6 +3,7 @@ import type { ClusterState } from "../../../../brick/cluster/cluster-state.ts";
 import { faultText } from "../../../../brick/mirror/mirror-session.ts";
 import { Prng } from "../../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB } from "../../../../brick/sizes.ts";
+import type { Hold } from "../../../../brick/volume/holds.ts";
 import type { Volume, VolumeFault } from "../../../../brick/volume/volume.ts";
 import type { AdminReply } from "../../../../control/api/api.ts";
 import type { Api, FieldsOf, RouteName } from "../../../../control/api/client/api-call.ts";
@@ -11,6 +12,7 @@ import { emptyClusterState } from "../../../../control/state/cluster-machine.ts"
 import { patiently } from "../../engine/scene.ts";
 import { BrickStopped, type EventOwner, SimClock } from "../../platform/sim-clock.ts";
 import { SimSiteNetwork } from "../../platform/sim-site-network.ts";
+import { holdVolume } from "../../rules/testing/hosts.ts";
 import { SimCluster, type SimClusterOptions, slowScrub } from "../../sim-cluster.ts";
 import { apiAt } from "../../testing/sim-api.ts";
 
@@ -87,6 +89,7 @@ export class SimSite {
   readonly cluster: SimCluster;
   readonly #sites: TwoSites;
   readonly #prng: Prng;
+  #holds: Hold[] = [];
   /** The newest state that any brick has known, also one that has stopped since. */
   state = emptyClusterState;
   /** Called when `state` has changed. */
@@ -191,11 +194,12 @@ export class SimSite {
       .join("\n");
   }
 
-  /** Makes the portals say that the host `sql` is logged in to these volumes, and to no others. */
-  logIn(...names: string[]): void {
-    const uuids = names.map((name) => this.state.volumes[name]!.uuid);
+  /** Makes the host `sql` a holder of these volumes, and of no others. */
+  async logIn(...names: string[]): Promise<void> {
+    for (const hold of this.#holds) hold.end("loggedOut");
     const port = "iqn.2026-11.example:sql,i,0x00023d000001";
-    for (const node of this.awake) node.usersOf = (uuid) => (uuids.includes(uuid) ? [port] : []);
+    this.#holds = names.map((name) => holdVolume(this.node, this.state.volumes[name]!.uuid, port));
+    await this.#sites.until(() => (this.state.holders ?? []).length === names.length);
   }
 
   /** Returns the volume's uuid. */

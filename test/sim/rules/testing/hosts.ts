@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { targetNameOf } from "../../../../brick/logical-unit/target-name.ts";
 import { Prng } from "../../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../../brick/sizes.ts";
+import type { Hold } from "../../../../brick/volume/holds.ts";
 import type { InputOf } from "../../../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { followAuthority } from "../../../../iscsi/follow-authority.ts";
@@ -16,7 +17,14 @@ import {
   textOf,
   write10,
 } from "../../../../iscsi/testing/initiator.ts";
-import { loginResponse, taskManagementRequest } from "../../../../iscsi/wire/pdu.ts";
+import {
+  loginResponse,
+  logoutRequest,
+  nopIn,
+  nopOut,
+  noTag,
+  taskManagementRequest,
+} from "../../../../iscsi/wire/pdu.ts";
 import type { TextPair } from "../../../../iscsi/wire/text-keys.ts";
 import { ClusterAuthority } from "../../../../tools/endisk/server/authority.ts";
 import { textBytes } from "../../engine/known-disk.ts";
@@ -80,6 +88,11 @@ export async function openSession(
   return session;
 }
 
+/** Makes the port a holder, as a login does, without a session. */
+export function holdVolume(node: BrickNode, uuid: string, initiatorPort: string): Hold {
+  return node.holds.begin({ uuid, initiatorPort, name: undefined }, () => {});
+}
+
 const portals = new WeakMap<BrickNode, { group: PortalGroup; sessionCount: number }>();
 
 /** All portals count as loopback portals, where the rules are weakest. */
@@ -97,6 +110,7 @@ function openPortal(cluster: SimCluster, node: BrickNode): PortalGroup {
   const prng = new Prng(number);
   const portal = makePortalGroup({
     directory: node.volumes,
+    holds: node.holds,
     authority,
     tag: number,
     announce: "192.0.2.1:3260",
@@ -182,6 +196,10 @@ class SimHost extends TestInitiator {
     return status === 0 ? "good" : `status ${status}`;
   }
 
+  logOut(): void {
+    this.send(logoutRequest, { immediate: true, cmdSn: this.cmdSn });
+  }
+
   /** Returns the response to a task management function. */
   async manage(code: number): Promise<number> {
     const { cmdSn } = this;
@@ -199,7 +217,15 @@ class SimHost extends TestInitiator {
 
   async #nextAnswer(): Promise<Answer> {
     const answers: Answer[] = [];
-    await this.#cluster.until(() => answers.push(...this.takeAnswers()) > 0);
+    await this.#cluster.until(() => {
+      for (const answer of this.takeAnswers()) {
+        const { targetTransferTag } = answer.values;
+        const reply = { immediate: true, initiatorTaskTag: noTag, cmdSn: this.cmdSn };
+        if (answer.opcode === nopIn.opcode) this.send(nopOut, { ...reply, targetTransferTag });
+        else answers.push(answer);
+      }
+      return answers.length > 0;
+    });
     return answers[0]!;
   }
 }

@@ -55,7 +55,7 @@ export function addPointInTime(volume: Command): void {
       .description("Roll a volume back to an earlier state; this can be undone")
       .option("--to <SNAPSHOT>", "as in this snapshot")
       .option("--at <TIME>", atHelp)
-      .option("--force", "roll it back even while hosts use it; they may then lose data"),
+      .option("--force", "roll it back even while hosts use it; their sessions end for good"),
   ).action(async (given: string, options: RollbackOptions) => {
     const name = parseOption("NAME", given, volumeName);
     const fields = { name, ...choiceOf("--to", options.to, options.at), force: options.force };
