@@ -7,7 +7,7 @@ import {
   establishIdentity,
   readIdentity,
 } from "../data-folder/brick-identity-io.ts";
-import { stateFolder } from "../data-folder/known-clusters-io.ts";
+import { stateFolder } from "../runtime/state-folder-io.ts";
 import { requireEmpty } from "../setup/folders-io.ts";
 import { missingBrick, readRecord, writeRecord } from "./brick-record-io.ts";
 import { requireOutsideImage } from "./container-io.ts";

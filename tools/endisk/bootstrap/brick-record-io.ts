@@ -8,7 +8,7 @@ import { liesIn, mountOf, mountsIn } from "../../linux/mounts.ts";
 import { textAt } from "../../linux/optional-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import { type BrickIdentity, readIdentity } from "../data-folder/brick-identity-io.ts";
-import { stateFolder } from "../data-folder/known-clusters-io.ts";
+import { stateFolder } from "../runtime/state-folder-io.ts";
 
 /**
  * An empty folder may be a new disk, or the mount point of a disk that is missing. Only something

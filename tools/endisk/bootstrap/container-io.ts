@@ -1,32 +1,17 @@
-import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { totalmem } from "node:os";
-import { dirname, resolve } from "node:path";
+import { resolve } from "node:path";
 import { memoryBytesMax, memoryBytesMin } from "../../../brick/memory/memory-budget.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
-import { mountOf, mountsIn } from "../../linux/mounts.ts";
 import { UsageError } from "../command-line/options.ts";
+import { isInImage } from "../runtime/state-folder-io.ts";
 
 /** What a brick must know of the container that it runs in. */
 
-/**
- * Whether this is END's image, and the folder lies on the container's own file system, be it an
- * overlay, ZFS or Btrfs. The folder need not exist yet.
- */
-export function isInImage(folder: string): boolean {
-  if (process.env.ENDISK_IMAGE !== "true") return false;
-  let existing = resolve(folder);
-  while (!existsSync(existing)) existing = dirname(existing);
-  return mountOf(realpathSync(existing), mountsHere())?.point === "/";
-}
-
+/** In END's image, refuses a folder on the container's own file system. */
 export function requireOutsideImage(folder: string): void {
   if (!isInImage(folder)) return;
   const why = "lies in the container's own file system, which is deleted with the container";
   throw new UsageError(`${resolve(folder)} ${why}: mount a volume or a folder of the host there`);
-}
-
-function mountsHere() {
-  return mountsIn(readFileSync("/proc/self/mountinfo", "utf8"));
 }
 
 /**

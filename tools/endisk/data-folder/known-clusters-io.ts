@@ -1,11 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { homedir } from "node:os";
 import { join, resolve } from "node:path";
-
-/** What this user's bricks remember outside their data folders. */
-export function stateFolder(): string {
-  return join(process.env.XDG_STATE_HOME || join(homedir(), ".local", "state"), "endisk");
-}
+import { stateFolder } from "../runtime/state-folder-io.ts";
 
 /** It has one file for each API address, which holds the path of that brick's data folder. */
 function apiFolder(): string {

@@ -1,10 +1,26 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
+import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
 import { openPlainFile, readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { syncFolder, writeDurably } from "../../linux/durable-files-io.ts";
 
-/** Replaces and removes files with keys. Each change is atomic, and durable on return. */
+/** Reads, replaces and removes files with keys. Each change is atomic, and durable on return. */
+
+export const masterKeyFileName = "master.key";
+
+/** Reads a folder's master key without checking its mode, which copying a folder may change. */
+export function masterKeyIn(folder: string): Buffer | null {
+  const bytes = readPlainFile(join(folder, masterKeyFileName));
+  return bytes && parseMasterKey(bytes);
+}
+
+/** Accepts 32 raw bytes, or 64 hex digits with an optional line end; else returns null. */
+export function parseMasterKey(content: Buffer): Buffer | null {
+  if (content.length === masterKeyBytes) return content;
+  const text = content.toString("latin1");
+  return /^[0-9a-fA-F]{64}\r?\n?$/.test(text) ? Buffer.from(text.slice(0, 64), "hex") : null;
+}
 
 /** Null removes the file. */
 export function writeKeyFile(path: string, key: Buffer | null): void {

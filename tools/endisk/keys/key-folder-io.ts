@@ -7,13 +7,11 @@ import {
   secretFileName,
   secretFolderOf,
 } from "../../../control/api/api-secret-io.ts";
+import { asOwnerNow } from "../../linux/as-owner-io.ts";
 import { nearestExisting } from "../../linux/disks-io.ts";
 import { syncFolder } from "../../linux/durable-files-io.ts";
-import { isInImage } from "../bootstrap/container-io.ts";
-import { asOwnerNow } from "../data-folder/folder-owner-io.ts";
-import { stateFolder } from "../data-folder/known-clusters-io.ts";
-import { masterKeyFileName, masterKeyIn } from "../server/master-key-io.ts";
-import { writeKeyFile } from "./key-files-io.ts";
+import { isInImage, stateFolder } from "../runtime/state-folder-io.ts";
+import { masterKeyFileName, masterKeyIn, writeKeyFile } from "./key-files-io.ts";
 import { type BrickKeys, recoveryKeyOf } from "./sealed-keys.ts";
 
 /**

@@ -13,11 +13,16 @@ import {
   secretFolderOf,
   writeSecret,
 } from "../../../control/api/api-secret-io.ts";
+import { asOwnerNow } from "../../linux/as-owner-io.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
-import { asOwnerNow } from "../data-folder/folder-owner-io.ts";
-import { masterKeyFileName, masterKeyIn } from "../server/master-key-io.ts";
-import { shredding, writeKeyFile, writeLink } from "./key-files-io.ts";
+import {
+  masterKeyFileName,
+  masterKeyIn,
+  shredding,
+  writeKeyFile,
+  writeLink,
+} from "./key-files-io.ts";
 import {
   type BrickName,
   hasOwnLink,

@@ -29,10 +29,10 @@ import {
   requireSameRole,
 } from "../data-folder/brick-identity-io.ts";
 import { namesIn } from "../data-folder/index-link-io.ts";
-import { stateFolder } from "../data-folder/known-clusters-io.ts";
 import { lockedError, unlockFolder } from "../keys/locked-folder-io.ts";
 import { readRecoveryKeys } from "../keys/recovery-key-io.ts";
 import { recoveryKeyOf } from "../keys/sealed-keys.ts";
+import { stateFolder } from "../runtime/state-folder-io.ts";
 import { storeFolderName } from "../server/start-space-io.ts";
 import { requireEmpty } from "../setup/folders-io.ts";
 import { clientOf, clusterData, namesOf, secretIn, valueOrThrow } from "./cluster-secret.ts";

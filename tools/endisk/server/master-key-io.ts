@@ -7,13 +7,12 @@ import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
+import { masterKeyFileName, parseMasterKey } from "../keys/key-files-io.ts";
 
 /**
  * Loads the master key, which encrypts a brick's volume keys, or creates it at the first start. It
  * lies beside the cluster's secret.
  */
-
-export const masterKeyFileName = "master.key";
 
 export interface MasterKey {
   readonly bytes: Buffer;
@@ -54,19 +53,6 @@ function readMasterKey(path: string, option: string): MasterKey {
   const bytes = parseMasterKey(option === "" ? readPlainFile(path)! : readFileSync(path));
   if (bytes === null) throw refuse("does not hold a key: it must be 32 bytes, or 64 hex digits");
   return { bytes, path };
-}
-
-/** Reads a folder's master key without checking its mode, which copying a folder may change. */
-export function masterKeyIn(folder: string): Buffer | null {
-  const bytes = readPlainFile(join(folder, masterKeyFileName));
-  return bytes && parseMasterKey(bytes);
-}
-
-/** Accepts 32 raw bytes, or 64 hex digits with an optional line end; else returns null. */
-function parseMasterKey(content: Buffer): Buffer | null {
-  if (content.length === masterKeyBytes) return content;
-  const text = content.toString("latin1");
-  return /^[0-9a-fA-F]{64}\r?\n?$/.test(text) ? Buffer.from(text.slice(0, 64), "hex") : null;
 }
 
 /** Writes a new key file atomically: a partial one would block every later start. */

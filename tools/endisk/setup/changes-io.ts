@@ -1,6 +1,7 @@
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { addressText, isSameHost, parseAddress } from "../../../brick/rpc/address.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
+import { asOwnerOf } from "../../linux/as-owner-io.ts";
 import { shellUnit } from "../../linux/brick-units.ts";
 import { UsageError } from "../command-line/options.ts";
 import {
@@ -10,7 +11,6 @@ import {
   withOptions,
   writeIdentity,
 } from "../data-folder/brick-identity-io.ts";
-import { asOwnerOf } from "../data-folder/folder-owner-io.ts";
 import { pidFileHolder, pidFileIn, takePidFile } from "../server/pid-file-io.ts";
 import { type Addresses, firstHostHere, nextFree, portsOf } from "./addresses-io.ts";
 import type { Wishes } from "./wishes.ts";
