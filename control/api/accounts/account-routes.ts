@@ -19,7 +19,7 @@ import { route } from "../admin/route.ts";
 import { brickHosts } from "../certificate.ts";
 import { apiToken, revocation, session, user } from "../resources/cluster-resources.ts";
 import { about, knownTime, listOf, timeOf } from "../resources/fields.ts";
-import { currentCertificate, makeCertificate } from "./certificates.ts";
+import { certificateCommand, currentCertificate, selfSigned } from "./certificates.ts";
 import { isCommonPassword } from "./common-passwords.ts";
 import { makerText, revoke } from "./credential-routes.ts";
 import {
@@ -198,19 +198,23 @@ const userRoutes = {
       const nowMs = admin.wallMs();
       const link = { role, project, user, ...admin.madeByCaller(nowMs + asked * 60_000) };
       const minutes = Math.floor(Math.round(link.expiresMs - nowMs) / 60_000);
-      await admin.change({ type: "addLoginLink", hash: secretHash(code), ...link, nowMs });
+      const { publicUrl } = admin.deps;
+      const needsTls = publicUrl === undefined && brickHosts(await admin.fresh()).length > 0;
+      const isFirst = needsTls && !currentCertificate(admin);
+      await admin.submitAll([
+        { type: "addLoginLink", hash: secretHash(code), ...link, nowMs },
+        ...(isFirst ? [certificateCommand(admin, await selfSigned(admin, []))] : []),
+      ]);
+      await admin.node.control.refresh();
       const links = Object.values(admin.state.bricks)
         .filter(isReachable)
         .map(({ apiAddress }) => {
           const scheme = isLoopback(parseAddress(apiAddress).host) ? "http" : "https";
           return `${scheme}://${apiAddress}/login#${code}`;
         });
-      const { publicUrl } = admin.deps;
       if (publicUrl !== undefined) return { links: [`${publicUrl}login#${code}`], minutes };
-      if (brickHosts(admin.state).length === 0) return { links, minutes };
-      const { selfSigned, fingerprint } =
-        currentCertificate(admin) ?? (await makeCertificate(admin, []));
-      return { links, minutes, fingerprint: selfSigned ? fingerprint : undefined };
+      const shown = needsTls ? currentCertificate(admin) : null;
+      return { links, minutes, fingerprint: shown?.selfSigned ? shown.fingerprint : undefined };
     },
   }),
 };

@@ -34,6 +34,11 @@ export function certificateView(chain: string | null): Certificate | null {
 
 /** Creates and installs a self-signed certificate for the bricks' addresses and `more` names. */
 export async function makeCertificate(admin: Admin, more: readonly string[]): Promise<Certificate> {
+  return useCertificate(admin, await selfSigned(admin, more));
+}
+
+/** A new self-signed certificate with its key, which is not installed yet. */
+export async function selfSigned(admin: Admin, more: readonly string[]) {
   const names = [...brickHosts(admin.state), ...more];
   const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const nowMs = await admin.agreedWallMs();
@@ -48,7 +53,7 @@ export async function makeCertificate(admin: Admin, more: readonly string[]): Pr
   });
   const key = keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString();
   const chain = chainFor(admin.state, readCertificate(root)!, key, admin.deps.random(16));
-  return useCertificate(admin, { chain, key });
+  return { chain, key };
 }
 
 /** Installs a certificate for all bricks. */
@@ -56,13 +61,18 @@ export async function useCertificate(
   admin: Admin,
   given: { chain: string; key: string },
 ): Promise<Certificate> {
+  const command = certificateCommand(admin, given);
+  await admin.change(command);
+  return certificateView(command.chain)!;
+}
+
+export function certificateCommand(admin: Admin, given: { chain: string; key: string }) {
   const { random } = admin.deps;
   // The chain is stored unsealed, and many PEM files also hold the private key.
   const chain = `${pemCertificates(given.chain).join("\n")}\n`;
   const { key } = given;
   const sealedKey = sealCertificateKey(admin.clusterSecret, { chain, key }, random(sealIvBytes));
-  await admin.change({ type: "setCertificate", chain, sealedKey });
-  return certificateView(chain)!;
+  return { type: "setCertificate", chain, sealedKey } as const;
 }
 
 /** Why browsers could not use this certificate and key, or null if they can. */

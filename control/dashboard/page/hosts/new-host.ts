@@ -30,14 +30,16 @@ const knowsOnlyMd5 = (system: HostSystem) => system !== "Linux";
 /** The new host's iSCSI name and credentials, for a request that adds it. */
 export function hostFields({ name, user, system }: HostInput) {
   const weakest = knowsOnlyMd5(system) ? "md5" : "sha256";
-  return { name: name.trim(), chap: { user: user.trim() || undefined, weakest } } as const;
+  // iSCSI names are case-insensitive, and the cluster keeps them in lower case.
+  return {
+    name: name.trim().toLowerCase(),
+    chap: { user: user.trim() || undefined, weakest },
+  } as const;
 }
 
 /** The host as the cluster has added it, with the CHAP secret from the reply. */
 export function addedHost(input: HostInput, secret: string): NewHost {
-  const { name: given, chap } = hostFields(input);
-  // The cluster keeps iSCSI names in lower case.
-  const name = given.toLowerCase();
+  const { name, chap } = hostFields(input);
   return { name, user: chap.user ?? name, secret, system: input.system };
 }
 
