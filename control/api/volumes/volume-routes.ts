@@ -342,7 +342,7 @@ export const volumeRoutes = {
     input: z.object({
       name,
       to: about(
-        z.union([z.enum(["everyone", "loopback"]), hostName]),
+        z.union([z.enum(["everyone", "loopback"]), initiatorName]),
         "a host's iSCSI name; everyone; or loopback: hosts on this machine",
       ),
       lun: about(

@@ -236,7 +236,7 @@ async function makeToken(options: TokenOptions, project: string): Promise<TokenF
     },
   );
   const { clusterId, bricks } = await ask(options, "GET /v1/status");
-  if (hasToken) await ask(options, "POST /v1/api-tokens/{name}/remove", { name });
-  const { token } = await ask(options, "POST /v1/api-tokens", { name, role: "operator", project });
+  const fields = { name, role: "operator", project, replace: hasToken || undefined } as const;
+  const { token } = await ask(options, "POST /v1/api-tokens", fields);
   return { clusterId, project, addresses: apiAddressesAmong(bricks), token, certificates };
 }
