@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
+import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import {
   accountText,
   hasEnded,
@@ -9,10 +9,12 @@ import {
   sessionEndMs,
 } from "../../../brick/cluster/records/accounts.ts";
 import { credentialId } from "../../state/accounts/account-schema.ts";
+import { apply } from "../../state/cluster-machine.ts";
 import type { Command } from "../../state/commands.ts";
 import { credentialIdOf, revokedBetween } from "../../state/hosts/credential-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";
+import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { type Credential, credential, revocation } from "../resources/cluster-resources.ts";
 import { knownTime, listOf, timeOf } from "../resources/fields.ts";
@@ -43,8 +45,26 @@ export const credentialRoutes = {
 /** Commits a command that takes access back, and names the credentials that ended. */
 export async function revoke(admin: Admin, command: Command): Promise<{ revoked: string[] }> {
   const before = await admin.fresh();
+  // A holder of the cluster secret is an admin too, and must be able to shut out any user.
+  const isByAccount = admin.requester.caller?.account !== null;
+  const [last, ...others] = adminUsers(before);
+  if (
+    isByAccount &&
+    last &&
+    others.length === 0 &&
+    adminUsers(apply(before, command).state).length === 0
+  ) {
+    throw new Refusal(
+      "conflict",
+      `user ${last} is the last admin; make another user an admin first`,
+    );
+  }
   await admin.change(command);
   return { revoked: revokedBetween(before, admin.state) };
+}
+
+function adminUsers({ accounts: { users } }: ClusterState): string[] {
+  return Object.keys(users).filter((name) => users[name]!.role === "admin");
 }
 
 export function makerText({ maker }: Made): string | undefined {
