@@ -65,8 +65,15 @@ export class MirrorAdmin {
     this.#deps = deps;
   }
 
-  /** Creates the mirror, or changes the one with this id. New volumes need the other site. */
-  async set({ volumes, ...wanted }: MirrorWanted, submit: Submit): Promise<CommandResult> {
+  /**
+   * Creates the mirror, or changes the one with this id. New volumes need the other site, and move
+   * to one brick, unless that is a dry run, which sets `mayMove` to false.
+   */
+  async set(
+    { volumes, ...wanted }: MirrorWanted,
+    submit: Submit,
+    { mayMove = true } = {},
+  ): Promise<CommandResult> {
     const deps = this.#deps;
     const before = deps.state().mirrors[wanted.id];
     const members = volumes.map((volume) => {
@@ -88,7 +95,7 @@ export class MirrorAdmin {
     if (typeof answer === "string") return refusal("not_now", `${action}: ${answer}`);
     const deadlineMs = deps.clock.nowMs() + moveMsMax;
     const uuids = [...(before?.members ?? []), ...added].map(({ uuid }) => uuid);
-    while (!this.#moveTogether(uuids) && deps.clock.nowMs() < deadlineMs)
+    while (mayMove && !this.#moveTogether(uuids) && deps.clock.nowMs() < deadlineMs)
       await deps.volumes.changed(deadlineMs);
     return submit(command);
   }

@@ -96,6 +96,21 @@ export async function forceQuorum(
   return (await control.refresh()) ? { ok: true, value: null } : notYet;
 }
 
+/** What forcing the quorum would put at risk, or why it would be refused. It changes nothing. */
+export async function forcedQuorumRisks(
+  node: ForceParts,
+  { lost, acceptLoss }: ForceRequest,
+): Promise<AdminReply<string[]>> {
+  // The survivor that answers may be another brick, so the risks come as the text of a refusal.
+  const reply = await forceQuorum(node, { lost, acceptLoss: false });
+  if (reply.ok) return { ok: true, value: [] };
+  const [, ...risks] = reply.fault.message.replace(goOnText, "").split(bullet);
+  if (!acceptLoss || risks.length === 0) return reply;
+  return { ok: true, value: [`the cluster gives up ${bricksText(lost)} for good`, ...risks] };
+}
+
+const bullet = "\n  - ";
+const goOnText = "\nTo go on, say so with --accept-loss";
 const rescue = "`endisk rescue` can still read the folders";
 const notYet = refusal("unavailable", "the bricks have not settled; ask again to see how it ended");
 
@@ -181,8 +196,8 @@ function risksText(state: ClusterState, lost: readonly BrickNumber[]): string {
       : []),
     `Make sure that ${bricksText(lost)} cannot start again. Until it hears of this from a survivor or a paired site, such a brick may serve old data to hosts. Then it stops for good.`,
   ];
-  const list = risks.map((risk) => `\n  - ${risk}`).join("");
-  return `it gives up ${bricksText(lost)} for good, and cannot be undone.${list}\nTo go on, say so with --accept-loss`;
+  const list = risks.map((risk) => bullet + risk).join("");
+  return `it gives up ${bricksText(lost)} for good, and cannot be undone.${list}${goOnText}`;
 }
 
 function refusal(code: z.infer<typeof faultSchema>["code"], why: string): AdminReply<never> {

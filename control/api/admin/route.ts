@@ -30,6 +30,11 @@ export interface Route<
   readonly isBytes?: true;
   /** Throws a `Refusal` if the request cannot be carried out. */
   act(admin: Admin, input: z.output<Input>): Promise<z.output<Reply>>;
+  /**
+   * Returns what `act` would delete or replace, and changes nothing. A dry run needs it only if the
+   * route works without a quorum. Otherwise it runs `act` on a copy of the state (dry-run/).
+   */
+  foresee?(admin: Admin, input: z.output<Input>): Promise<string[]>;
 }
 
 /** Defines a route. It type-checks `act` against the schemas, and keeps their types for clients. */

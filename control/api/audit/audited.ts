@@ -9,7 +9,8 @@ import { timeOf } from "../resources/fields.ts";
 /**
  * Decides what the audit log says about a request. The rule follows from the table of routes, so a
  * new route is covered: every POST, every GET that a viewer may not call, and every request that
- * is refused for want of a sign-in or a role.
+ * is refused for want of a sign-in or a role. A dry run changes nothing, and forms send many. So it
+ * is recorded only if it is refused for want of access, or for a wrong key.
  */
 
 export interface Call {
@@ -76,6 +77,7 @@ function draftOf(admin: Admin, call: Call, input: object, answer: Answer | null)
   const isGuarded = includesRole(route.role ?? "viewer", "operator");
   const isRefused = outcome === "forbidden" || outcome === "sign_in";
   if (!isChange && !isGuarded && !isRefused) return null;
+  if ("dryRun" in input && !isRefused && outcome !== "refused") return null;
   const isSignIn = route.role === null;
   const caller = isSignIn ? signedIn(outcome, answer) : callerOf(admin);
   // A name that does not exist may be a password or a token that was typed in the wrong place.

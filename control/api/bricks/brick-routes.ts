@@ -3,7 +3,7 @@ import { brickOf } from "../../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { pausingVolumes, stopObstacles } from "../../health/bricks/stopping.ts";
 import { jobsOf } from "../../health/jobs.ts";
-import { forceQuorum } from "../../node/force-quorum.ts";
+import { forcedQuorumRisks, forceQuorum } from "../../node/force-quorum.ts";
 import { limits } from "../../state/limits/limits.ts";
 import { joinTokenUses } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -125,6 +125,8 @@ export const brickRoutes = {
       unwrap(await forceQuorum(node, { ...input, lost }));
       return { lost };
     },
+    foresee: async ({ node }, input) =>
+      unwrap(await forcedQuorumRisks(node, { ...input, lost: [...new Set(input.lost)] })),
   }),
   "POST /v1/join-tokens": route({
     summary: "Make a token with which new bricks can join; only this reply has it",

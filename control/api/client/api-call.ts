@@ -1,5 +1,6 @@
 import type { z } from "zod";
 import type { AdminFault, AdminReply } from "../api.ts";
+import type { DryRun } from "../dry-run/dry-run.ts";
 import type { routes } from "../http/routes.ts";
 
 /**
@@ -53,6 +54,20 @@ export function apiOver(send: Send): Api {
     return reply;
   };
   return call as Api;
+}
+
+/** These routes delete and replace nothing, so a client need not try them in a dry run first. */
+const onlyAdding =
+  /^POST \/v1\/(?:session.*|volumes|snapshots|backups|sites|mirrors|projects|receivers|settings|rebalance|login-links|(?:join|site)-tokens|.*\/(?:attach-tokens|clone|restore|lock|confirm|test|verify|digests|limit|use))$/;
+
+/** Whether the route can delete or replace more than a setting, or the caller's own session. */
+export function mayLose(route: string): boolean {
+  return route.startsWith("POST") && !onlyAdding.test(route);
+}
+
+/** Asks what a change would do, without making it. It is refused as the change would be. */
+export function dryRunAt(api: Api, route: RouteName, fields: object = {}) {
+  return api(route, { ...fields, dryRun: true } as never) as Promise<AdminReply<DryRun>>;
 }
 
 /** The reply to any change may say which protection has ended by it. */

@@ -6,6 +6,7 @@ import type { Admin, Caller } from "../admin/admin.ts";
 import { outwaiting, Refusal, replyOf } from "../admin/refusal.ts";
 import type { Route } from "../admin/route.ts";
 import { type AdminFault, type AdminFaultCode, statusOfFault } from "../api.ts";
+import { dryRun, dryRunField, hasDryRun } from "../dry-run/dry-run.ts";
 import { isChange, uncertainText } from "../uncertain.ts";
 import type { CallerFault } from "./caller.ts";
 
@@ -127,10 +128,11 @@ export async function carryOut(
   const { name, route } = found;
   let hasBegun = Promise.resolve(false);
   const reply = await replyOf(async () => {
-    const input = checkedInput(found, request);
-    onInput(input);
+    const { input, isDryRun } = checkedInput(found, request);
+    onInput(isDryRun ? { ...input, dryRun: true } : input);
     const isManaging = includesRole(route.role ?? "viewer", "operator");
     if (needsLeader(name) && isManaging && !hasLease(admin)) await catchUp(route, request, admin);
+    if (isDryRun) return dryRun(route, admin, input);
     const act = () => route.act(admin, input);
     if (!isChange(name)) return act();
     const actPatiently = () => outwaiting(admin.node.platform.clock, act);
@@ -164,7 +166,7 @@ function hasLease({ node }: Admin): boolean {
   return node.control.leaseValid(node.platform.clock.nowMs());
 }
 
-function checkedInput({ route, inPath }: Found, { method, query, body }: HttpRequest) {
+function checkedInput({ name, route, inPath }: Found, { method, query, body }: HttpRequest) {
   const { shape } = route.input;
   if (method !== "GET" && query.size > 0) {
     throw new Refusal("invalid", `a ${method} takes no query: send its fields as a JSON body`);
@@ -174,12 +176,17 @@ function checkedInput({ route, inPath }: Found, { method, query, body }: HttpReq
   if (repeated !== undefined) {
     throw new Refusal("invalid", `field ${JSON.stringify(repeated)} is repeated: give it once`);
   }
-  const given = method === "GET" ? parsedTexts(shape, Object.fromEntries(query)) : jsonIn(body);
+  const sent = method === "GET" ? parsedTexts(shape, Object.fromEntries(query)) : jsonIn(body);
+  const { dryRun: isDryRun, ...others } = sent as { dryRun?: unknown };
+  const given = hasDryRun(name, route) ? others : sent;
   const fields = Object.keys(shape).filter((field) => !(field in inPath));
   const unknown = Object.keys(given).find((field) => !fields.includes(field));
   if (unknown !== undefined) {
     const known = fields.length === 0 ? "it takes none" : `it takes ${fields.join(", ")}`;
     throw new Refusal("invalid", `unknown field ${JSON.stringify(unknown)}: ${known}`);
+  }
+  if (!dryRunField.safeParse(isDryRun).success) {
+    throw new Refusal("invalid", "dryRun must be true or false");
   }
   const whole = { ...given, ...parsedTexts(shape, inPath) };
   const checked = route.input.safeParse(whole);
@@ -188,7 +195,7 @@ function checkedInput({ route, inPath }: Found, { method, query, body }: HttpReq
   }
   const [ignored] = [...droppedKeys(whole, checked.data), ...idleFields(route, whole)];
   if (ignored !== undefined) throw new Refusal("invalid", `${ignored}; leave it out`);
-  return checked.data;
+  return { input: checked.data, isDryRun: isDryRun === true };
 }
 
 /** A schema drops unknown keys of inner objects, and the key `__proto__` of a record, silently. */

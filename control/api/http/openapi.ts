@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { capital } from "../../state/counted-text.ts";
 import { statusOfFault } from "../api.ts";
+import { dryRunField, dryRunReply, hasDryRun } from "../dry-run/dry-run.ts";
 import { fault } from "../resources/cluster-resources.ts";
 import { sessionKeyHeader } from "./caller.ts";
 import type { RouteTable } from "./dispatch.ts";
@@ -19,12 +20,17 @@ export async function openApi(routes: RouteTable, pause: () => Promise<void>): P
   };
   const texts = z.array(z.string()).optional().describe("the protection that the change has ended");
   const warnings = schemaOf(z.object({ warnings: texts }));
+  const dryRun = schemaOf(dryRunReply);
   const paths: Record<string, Record<string, object>> = {};
   for (const [name, route] of Object.entries(routes)) {
     await pause();
     const [method, path] = name.split(" ") as [string, string];
-    const { summary, reply, role, input } = route;
-    const schema = method === "POST" ? { allOf: [schemaOf(reply), warnings] } : schemaOf(reply);
+    const { summary, reply, role } = route;
+    const input = hasDryRun(name, route)
+      ? route.input.extend({ dryRun: dryRunField })
+      : route.input;
+    const real = method === "POST" ? { allOf: [schemaOf(reply), warnings] } : schemaOf(reply);
+    const schema = hasDryRun(name, route) ? { anyOf: [real, dryRun] } : real;
     const content = route.isBytes
       ? { "application/octet-stream": {} }
       : {

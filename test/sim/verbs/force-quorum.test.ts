@@ -56,6 +56,11 @@ test("status recommends force-quorum, which lists its risks and refuses wrong br
   assert.match(await refusal(cluster, 4, [1, 2, 3, 9]), /brick 9 is no member/);
   const risks = await refusal(cluster, 4, [1, 2, 3], false);
   assert.match(risks, /gives up bricks 1, 2, 3 for good.*disk0.*--accept-loss$/s);
+  for (const at of [4, 5]) {
+    const fields = { lost: [1, 2, 3], acceptLoss: true, dryRun: true };
+    const foreseen = JSON.stringify(await cluster.at(at).api("POST /v1/force-quorum", fields));
+    assert.match(foreseen, /"losses":\["the cluster gives up bricks 1, 2, 3 for good".*disk0/);
+  }
   await cluster.boot(1, 2, 3);
   assert.equal(await cluster.disk.readText(5, 1), "data");
   assert.deepEqual(eventTexts(cluster, "quorum_forced"), []);
