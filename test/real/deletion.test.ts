@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { DeletedVolume } from "../../control/api/resources/cluster-resources.ts";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { type CommandResult, Initiator, transferCdb } from "../harness/load/initiator-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** Deletes, undeletes, destroys and renames volumes on the command line while hosts use them. */
 
@@ -150,4 +152,27 @@ test("a renamed volume keeps its WWN and LUN; its host cannot reach a later name
   for (const name of ["app", "app-old"]) await endisk(0, "volume", "allow", name, reader);
   assert.ok((await contentOf("app-old")).equals(written));
   assert.ok((await contentOf("app")).equals(Buffer.alloc(blockBytes)));
+});
+
+test("--dry-run shows what would go, and at a terminal the command asks about it", async () => {
+  await endisk(0, "volume", "create", "asked", "--size", "16MiB");
+  const remove = ["volume", "delete", "asked", "--now"];
+  const loss = /^If this is carried out:\s+- volume asked \(16MiB\) is destroyed for good/m;
+  const deletions = async () =>
+    (await cluster.callApi("GET /v1/audit")).items.filter(({ action }) => /delete$/.test(action));
+  const recorded = await deletions();
+  assert.match(await endisk(0, ...remove, "--dry-run"), loss);
+  assert.equal(JSON.parse(await endisk(0, ...remove, "--dry-run", "--json")).losses.length, 1);
+  await endisk(4, "volume", "delete", "absent", "--dry-run");
+  const atTerminal = (answer: string) => {
+    const line = [endiskPath, ...remove, "--data", cluster.data].map((it) => `'${it}'`).join(" ");
+    return runTool("sh", ["-c", 'echo "$0" | script -qec "$1" /dev/null', answer, line]);
+  };
+  const declined = await atTerminal("n");
+  assert.match(declined.output, loss);
+  assert.equal(declined.code, 1);
+  assert.deepEqual(await deletions(), recorded);
+  await endisk(0, "volume", "show", "asked");
+  assert.equal((await atTerminal("y")).code, 0);
+  await endisk(4, "volume", "show", "asked");
 });

@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "commander";
+import { mayLose } from "../../control/api/client/api-call.ts";
 import { routes } from "../../control/api/http/routes.ts";
+import { commandsUnder, fullName } from "./command-line/help.ts";
 import { endiskCommands } from "./command-tree.ts";
 
 /** Commands that act on the local machine, and so have no API route. */
@@ -43,6 +45,19 @@ test("the HTTP API can do whatever the command line can", () => {
     [...done].filter((name) => !names.includes(name)),
     [],
   );
+});
+
+/** These also change their own machine, and replace a token only with --replace. */
+const withoutDryRun = ["proxmox add", "proxmox token"];
+
+test("every command that can delete or replace something has --dry-run", () => {
+  const losing = Object.entries(routes).flatMap(([name, route]) =>
+    mayLose(name) ? (route.commands ?? []) : [],
+  );
+  const having = commandsUnder(endiskCommands())
+    .filter(({ options }) => options.some(({ long }) => long === "--dry-run"))
+    .map((command) => fullName(command).replace("endisk ", ""));
+  assert.deepEqual(new Set([...having, ...withoutDryRun]), new Set(losing));
 });
 
 test("the help of every command with --off says which option is required without it", () => {

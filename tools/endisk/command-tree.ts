@@ -24,6 +24,7 @@ import { addCluster } from "./commands/cluster.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addCsi } from "./commands/csi.ts";
 import { addDoctor } from "./commands/doctor.ts";
+import { addDryRuns } from "./commands/dry-run.ts";
 import { addEvents } from "./commands/events.ts";
 import { addAttach } from "./commands/hosts/attach.ts";
 import { addCredential } from "./commands/hosts/credential.ts";
@@ -99,5 +100,6 @@ function addAll(endisk: Command): void {
   addForceQuorum(endisk);
   addRescue(endisk);
   addCompletion(endisk);
+  addDryRuns(endisk);
   endisk.helpCommand("help [command]", "Show the help of a command");
 }

@@ -2,6 +2,7 @@ import { hostname, userInfo } from "node:os";
 import { type Command, Option } from "commander";
 import { printableJson } from "../../../brick/printable.ts";
 import {
+  dryRunAt,
   type FieldsOf,
   type InputOf,
   type ReplyOf,
@@ -14,6 +15,7 @@ import { type ClusterOptions, dataFolderDefault, findCluster } from "../client/f
 import { startingBricks } from "../client/starting-bricks-io.ts";
 import { failureOf } from "../command-line/failure.ts";
 import { clusterOptionsHeading } from "../command-line/help.ts";
+import { beforeChange } from "./dry-run.ts";
 
 /** Shared by all commands that talk to a running cluster. */
 
@@ -48,6 +50,7 @@ export async function ask<Name extends RouteName>(
     process.stderr.write(`endisk: ${line}\n`);
   });
   const api = apiClient({ ...cluster, by: personHere(), isStarting });
+  if (route.startsWith("POST")) await beforeChange(route, () => dryRunAt(api, route, fields[0]));
   const reply = await api(route, ...fields);
   if (!reply.ok) throw new CommandError(exitOfFault(reply.fault), reply.fault.message);
   for (const text of warningsIn(reply)) process.stderr.write(`endisk: warning: ${text}\n`);

@@ -16,6 +16,7 @@ import {
 import { imageFormat, imageFormats } from "../../transfer/image-checks.ts";
 import type { TransferDeps } from "../../transfer/transfer-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
+import { showLosses } from "../dry-run.ts";
 import { type PastOptions, pastIn, withPastOptions } from "../snapshots/point-in-time.ts";
 import { volumesText } from "../status.ts";
 import {
@@ -93,6 +94,11 @@ async function prune(options: AdminOptions): Promise<void> {
   const { findLeftovers, removeLeftovers } = await import("../../transfer/transfer-io.ts");
   const deps = { ask: askWith(options) };
   const found = await findLeftovers(deps);
+  const losses = [
+    ...found.volumes.map((name) => `volume ${name} is destroyed for good`),
+    ...found.hosts.map((name) => `host ${name} is removed`),
+  ];
+  showLosses({ dryRun: true, losses, events: [] });
   await removeLeftovers(deps, found, { force: false });
   const lines = [
     ...found.volumes.map((name) => `removed volume ${name}`),
