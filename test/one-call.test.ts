@@ -56,7 +56,10 @@ function changesIn(node: Node | null | undefined, isSender: (name: string) => bo
   const inside = inTurn(childrenOf(node));
   if (node.type !== "CallExpression") return isLoop(node) ? 2 * inside : inside;
   const { callee, arguments: given } = node;
-  const sends = given.some(namesChange) || (callee.type === "Identifier" && isSender(callee.name));
+  const called = callee.type === "Identifier" ? callee.name : "";
+  // `change` only describes a call. A dialog takes one, and sends it.
+  const sends =
+    (given.some(namesChange) && called !== "change") || (called !== "" && isSender(called));
   // A callback runs as part of this code, and that of `map` many times.
   const { property } = callee.type === "MemberExpression" ? callee : {};
   const method = property?.type === "Identifier" ? property.name : "";

@@ -229,6 +229,7 @@ test("the page warns when a name moves to a volume with less protection", async 
   await button("More for mended").click();
   await button("Rename").click();
   await page.getByLabel("New name").fill("books");
+  await page.getByRole("dialog").getByText("books no longer has a journal").waitFor();
   await page.getByRole("dialog").getByRole("button", { name: "Rename" }).click();
   await page.locator(".warnings").getByText("books no longer has a journal").waitFor();
   await button("Dismiss").click();

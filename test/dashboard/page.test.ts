@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import { AxeBuilder } from "@axe-core/playwright";
-import type { Browser, Page, Route } from "playwright-core";
+import type { Browser, Page, Request, Route } from "playwright-core";
 import {
   sampleCluster,
   sampleOfManyVolumes,
@@ -65,6 +65,10 @@ after(async () => {
   await browser?.close();
   server?.close();
 });
+
+/** The sample cluster answers the dry run that comes before a change. */
+const isChange = (request: Request) =>
+  request.method() === "POST" && request.postDataJSON().dryRun === undefined;
 
 const tooWide = "document.documentElement.scrollWidth - innerWidth";
 
@@ -203,7 +207,7 @@ test("snapshots and backups can be scheduled for the volumes with a label", asyn
     await page.goto(`${server.url}${place}`);
     await page.getByRole("button", { name }).click();
     await page.getByRole("textbox", { name: "With label" }).fill("tier=gold");
-    const sent = page.waitForRequest((request) => request.method() === "POST");
+    const sent = page.waitForRequest(isChange);
     await page.getByRole("button", { name: "Save" }).click();
     const { selector, volumes } = (await sent).postDataJSON();
     assert.deepEqual([selector, volumes], [{ label: "tier=gold" }, undefined]);
@@ -236,7 +240,7 @@ test("a new repository's recovery file is shown, and its key has to be typed in 
   const asked: unknown[] = [];
   const answerWith = (path: string, body: object) =>
     page.route(`**${path}`, (route) => {
-      if (route.request().method() !== "POST") return route.fallback();
+      if (!isChange(route.request())) return route.fallback();
       asked.push(route.request().postDataJSON());
       return route.fulfill({ json: body });
     });
@@ -293,6 +297,7 @@ test("the loss in a damaged restore is accepted on its volume's page", async () 
   server.show({ ...cluster, live: { ...cluster.live, overview } });
   let asked: unknown = null;
   await page.route("**/v1/backups/accept-loss", (route) => {
+    if (!isChange(route.request())) return route.fallback();
     asked = route.request().postDataJSON();
     return route.fulfill({ json: {} });
   });
@@ -309,6 +314,7 @@ test("a running backup is cancelled from its row", async () => {
   const { page, context } = await visit(browser, desk);
   let asked: unknown = null;
   await page.route("**/v1/backups/cancel", (route) => {
+    if (!isChange(route.request())) return route.fallback();
     asked = route.request().postDataJSON();
     return route.fulfill({ json: { items: [] } });
   });
@@ -325,6 +331,7 @@ test("a forced failover says what it loses, and needs the mirror's name", async 
   const { page, context } = await visit(browser, desk);
   let asked: unknown = null;
   await page.route("**/v1/mirrors/billing/failover", (route) => {
+    if (!isChange(route.request())) return route.fallback();
     asked = route.request().postDataJSON();
     return route.fulfill({ json: {} });
   });
@@ -338,6 +345,62 @@ test("a forced failover says what it loses, and needs the mirror's name", async 
   await confirm.click();
   await page.getByRole("dialog").waitFor({ state: "detached" });
   assert.deepEqual(asked, { force: true });
+  await context.close();
+});
+
+test("a dialog lists what would be lost, and stays open while its change is in flight", async () => {
+  const { page, context } = await visit(browser, desk);
+  const sent = Promise.withResolvers<Route>();
+  await page.route("**/v1/volumes/*/delete", (route) => {
+    if (isChange(route.request())) return sent.resolve(route);
+    const fate = route.request().postDataJSON().now ? "destroyed" : "deleted";
+    return route.fulfill({ json: { dryRun: true, losses: [`the disk is ${fate}`], events: [] } });
+  });
+  await page.goto(`${server.url}/volumes/media`);
+  await page.getByRole("button", { name: "More for media" }).click();
+  await page.getByRole("button", { name: "Delete", exact: true }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByText("The disk is deleted.").waitFor();
+  await page.getByLabel("Destroy the data at once").check();
+  await dialog.getByText("The disk is destroyed.").waitFor();
+  assert.deepEqual(await accessibilityFaults(page), []);
+  await page.getByLabel("to confirm").fill("media");
+  await dialog.getByRole("button", { name: "Delete" }).click();
+  const held = await sent.promise;
+  assert.ok(await dialog.getByRole("button", { name: "Cancel" }).isDisabled());
+  for (const _time of [1, 2, 3]) await page.keyboard.press("Escape");
+  await page.evaluate(painted);
+  assert.ok(await dialog.isVisible());
+  await held.fulfill({ json: {} });
+  await dialog.waitFor({ state: "detached" });
+  await context.close();
+});
+
+test("a form that has not shown its losses asks about them, and sends nothing before", async () => {
+  const { page, context } = await visit(browser, desk);
+  let changes = 0;
+  await page.route("**/v1/repositories", (route) => {
+    if (route.request().method() !== "POST") return route.fallback();
+    const found = { dryRun: true, losses: ["its credentials are replaced"], events: [] };
+    if (!isChange(route.request())) return route.fulfill({ json: found });
+    changes += 1;
+    return route.fallback();
+  });
+  await page.goto(`${server.url}/backups`);
+  await page.getByRole("button", { name: "Add repository" }).click();
+  await page.getByRole("radio", { name: /^Folder/ }).check();
+  await page.getByLabel("Name", { exact: true }).fill("offsite");
+  await page.getByLabel("Folder", { exact: true }).fill("/srv/end");
+  for (const [answer, said, count] of [
+    ["Go back", "Nothing was changed.", 0],
+    ["Go on", "This sample cluster is read-only.", 1],
+  ] as const) {
+    await page.getByRole("dialog").getByRole("button", { name: "Add repository" }).click();
+    await page.getByText("Its credentials are replaced.").waitFor();
+    await page.getByRole("button", { name: answer }).click();
+    await page.getByText(said).waitFor();
+    assert.equal(changes, count);
+  }
   await context.close();
 });
 

@@ -13,7 +13,7 @@ import { Frame } from "./frame/frame.ts";
 import { lostBanner } from "./frame/lost-banner.ts";
 import { type Carried, Page, type PageContext } from "./frame/page-context.ts";
 import { isOpenTo, type Place, placeOf } from "./frame/places.ts";
-import { Warnings } from "./frame/warnings.ts";
+import { LossQuestion, Warnings } from "./frame/warnings.ts";
 import { HostsPage } from "./hosts/hosts-page.ts";
 import { LoginPage } from "./login/login-page.ts";
 import { MirrorsPage } from "./mirrors/mirrors-page.ts";
@@ -81,6 +81,7 @@ function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
       <${Warnings} />
       ${shown(isOpenTo(session, place.at) ? place : { at: "unknown" }, carried)}
     <//>
+    <${LossQuestion} />
     <div class="said" role="status">${said !== "" && html`<p>${said}</p>`}</div>
   <//>`;
 }

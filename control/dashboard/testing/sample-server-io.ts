@@ -1,5 +1,6 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
 import { pageFile } from "../page-files-io.ts";
 import {
   sampleAuditEntries,
@@ -104,6 +105,11 @@ async function answer(
   if (resource !== undefined && request.method === "GET") {
     reply.writeHead(200, { "content-type": "application/json" });
     reply.end(JSON.stringify(resource()));
+    return;
+  }
+  if (request.method === "POST" && ((await json(request)) as { dryRun?: true }).dryRun) {
+    reply.writeHead(200, { "content-type": "application/json" });
+    reply.end(JSON.stringify({ dryRun: true, losses: [], events: [] }));
     return;
   }
   const file = path.startsWith("/v1/") ? null : await pageFile(path);

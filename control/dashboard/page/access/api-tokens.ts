@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { AdminReply } from "../../../api/api.ts";
 import type { ApiToken } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { whenLoaded } from "../parts/empty.ts";
@@ -51,7 +51,7 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
     ${
       removed !== null &&
       html`<${Confirm} title=${`Remove ${removed}?`} verb="Remove" onDone=${onRemoved}
-        act=${() => api("POST /v1/api-tokens/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
+        act=${change("POST /v1/api-tokens/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
         <p>Programs that use this token are refused at once. The tokens and links made with it end, too.</p><//>`
     }
   </section>`;

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Credential } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -41,7 +41,7 @@ export function Credentials({ version, onChange }: { version: string; onChange: 
     ${
       revoked !== null &&
       html`<${Confirm} title=${`Revoke this ${titleOf(revoked)}?`} verb="Revoke" onDone=${onDone}
-        act=${() => api("POST /v1/credentials/{id}/revoke", { id: revoked.id })} onClose=${() => revoke(null)}>
+        act=${change("POST /v1/credentials/{id}/revoke", { id: revoked.id })} onClose=${() => revoke(null)}>
         <p>It stops working at once.</p><//>`
     }
   </section>`;

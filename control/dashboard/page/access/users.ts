@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { AdminReply } from "../../../api/api.ts";
 import type { User } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { whenLoaded } from "../parts/empty.ts";
@@ -21,10 +21,10 @@ export function Users({ users, onChange }: UsersProps) {
   const { now, isAdmin, say } = usePage();
   const [isAdding, setAdding] = useState(false);
   const [removed, remove] = useState<string | null>(null);
-  const [changed, change] = useState<{ name: string; role: Role } | null>(null);
+  const [changed, setChanged] = useState<{ name: string; role: Role } | null>(null);
   const [forgetful, setForgetful] = useState<string | null>(null);
   const onChanged = () => {
-    change(null);
+    setChanged(null);
     onChange();
   };
   const onDone = () => {
@@ -34,7 +34,7 @@ export function Users({ users, onChange }: UsersProps) {
   };
   const row = ({ name, role, project, createdAt }: User) => {
     const items = [
-      { text: "Change role", act: () => change({ name, role }) },
+      { text: "Change role", act: () => setChanged({ name, role }) },
       { text: "Reset password", act: () => setForgetful(name) },
       { text: "Remove", isDanger: true, act: () => remove(name) },
     ];
@@ -57,14 +57,14 @@ export function Users({ users, onChange }: UsersProps) {
     ${
       changed !== null &&
       html`<${Confirm} title=${`Role of ${changed.name}`} verb="Change role" isDanger=${false} onDone=${onChanged}
-        act=${() => api("POST /v1/users/{name}/set", changed)} onClose=${() => change(null)}>
-        ${roleChoice(changed.role, (role) => change({ ...changed, role }))}
+        act=${change("POST /v1/users/{name}/set", changed)} onClose=${() => setChanged(null)}>
+        ${roleChoice(changed.role, (role) => setChanged({ ...changed, role }))}
         <p class="soft">The tokens and links that an admin has made end with that role.</p><//>`
     }
     ${
       removed !== null &&
       html`<${Confirm} title=${`Remove ${removed}?`} verb="Remove" onDone=${onDone}
-        act=${() => api("POST /v1/users/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
+        act=${change("POST /v1/users/{name}/remove", { name: removed })} onClose=${() => remove(null)}>
         <p>${removed} is signed out everywhere at once. The tokens and links that ${removed} has made end, too.</p><//>`
     }
   </section>`;

@@ -1,6 +1,6 @@
 import { useRef, useState } from "preact/hooks";
 import type { BackupSchedule, Repository } from "../../../api/resources/backup-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
@@ -167,7 +167,7 @@ function CancelBackup({ volume, repository, onClose }: CancelBackupProps) {
     onClose();
   };
   return html`<${Confirm} title=${`Cancel the backup of ${volume}?`} verb="Stop backing up" onDone=${onDone}
-    onClose=${onClose} act=${() => api("POST /v1/backups/cancel", { volumes: [volume], repository })}>
+    onClose=${onClose} act=${change("POST /v1/backups/cancel", { volumes: [volume], repository })}>
     <p>This also stops the volumes that are being backed up together with it. Earlier backups and the
       schedule stay.</p>
   <//>`;
@@ -186,7 +186,7 @@ function ForgetRepository({ repository, onClose }: ForgetRepositoryProps) {
     onClose();
   };
   return html`<${Confirm} title=${`Forget ${name}?`} verb="Forget" mustType=${name} onDone=${onDone} onClose=${onClose}
-    act=${() => api("POST /v1/repositories/{name}/forget", { name })}>
+    act=${change("POST /v1/repositories/{name}/forget", { name })}>
     <p>Nothing is backed up there any more. The backups stay in <code>${address}</code>, and can be used again
       with the recovery file.</p>
   <//>`;

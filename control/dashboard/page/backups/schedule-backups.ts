@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { BackupSchedule, Repository } from "../../../api/resources/backup-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -69,7 +69,7 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
   const choices = new Map([...(opened ? [[0, "Never"] as const] : []), ...spans]);
   if (!choices.has(everySeconds)) choices.set(everySeconds, `Every ${spanText(everySeconds)}`);
   return html`<${Confirm} title="Schedule backups" verb="Save" isDanger=${false}
-    act=${() => api("POST /v1/backup-schedules", request)} onDone=${onDone} onClose=${onClose}>
+    act=${change("POST /v1/backup-schedules", request)} onDone=${onDone} onClose=${onClose}>
     ${
       opened === undefined &&
       html`<label class="check"><input type="checkbox" checked=${selector !== undefined}

@@ -1,6 +1,5 @@
-import type { AdminReply } from "../../../api/api.ts";
 import type { Brick } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { type Change, change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -14,7 +13,7 @@ interface Question {
   readonly title: string;
   readonly button: string;
   readonly text: string;
-  readonly act: (number: number) => Promise<AdminReply<Brick>>;
+  readonly act: (number: number) => Change;
   readonly said: string;
   readonly isDanger: boolean;
 }
@@ -24,7 +23,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Drain ${name}?`,
     button: "Drain",
     text: "Its data moves to the other bricks, and it keeps serving until that is done. Then you can remove it.",
-    act: (number) => api("POST /v1/bricks/{number}/drain", { number }),
+    act: (number) => change("POST /v1/bricks/{number}/drain", { number }),
     said: `${name} is draining`,
     isDanger: false,
   }),
@@ -32,7 +31,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Stop draining ${name}?`,
     button: "Stop draining",
     text: "It takes new data again. Data that has moved stays where it is.",
-    act: (number) => api("POST /v1/bricks/{number}/drain", { number, cancel: true }),
+    act: (number) => change("POST /v1/bricks/{number}/drain", { number, cancel: true }),
     said: `${name} is no longer draining`,
     isDanger: false,
   }),
@@ -40,7 +39,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Use ${name} now?`,
     button: "Use it",
     text: "It is a spare, which stays empty until a brick is rebuilt, or writes need a second copy. If it takes data now, it cannot become a spare again.",
-    act: (number) => api("POST /v1/bricks/{number}/use", { number }),
+    act: (number) => change("POST /v1/bricks/{number}/use", { number }),
     said: `${name} takes data now`,
     isDanger: false,
   }),
@@ -48,7 +47,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Remove ${name}?`,
     button: "Remove",
     text: "It leaves the cluster, and its keys are destroyed. It can come back only as a new brick.",
-    act: (number) => api("POST /v1/bricks/{number}/remove", { number }),
+    act: (number) => change("POST /v1/bricks/{number}/remove", { number }),
     said: `${name} is removed`,
     isDanger: true,
   }),
@@ -56,7 +55,7 @@ const questions: Readonly<Record<BrickVerb, (name: string) => Question>> = {
     title: `Remove ${name} as lost?`,
     button: "Remove as lost",
     text: "Do this if its disk or machine is gone. END rebuilds its copies on the other bricks. If it only restarts, wait: then nothing has to be copied.",
-    act: (number) => api("POST /v1/bricks/{number}/remove", { number, lost: true }),
+    act: (number) => change("POST /v1/bricks/{number}/remove", { number, lost: true }),
     said: `${name} is removed; its copies are being rebuilt`,
     isDanger: true,
   }),
@@ -83,7 +82,7 @@ export function BrickQuestion({ brick, verb, onClose }: BrickQuestionProps) {
     onClose();
   };
   return html`<${Confirm} title=${title} verb=${button} isDanger=${isDanger}
-    ...${isDanger ? { mustType: name } : {}} act=${() => act(brick.number)} onDone=${onDone} onClose=${onClose}>
+    ...${isDanger ? { mustType: name } : {}} act=${act(brick.number)} onDone=${onDone} onClose=${onClose}>
     <p>${text}</p>
     ${
       verb === "drain" &&

@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -19,7 +19,7 @@ export function ClusterSecret() {
     ${
       isAsking &&
       html`<${Confirm} title="Rotate the cluster's secret?" verb="Rotate" isDanger=${false}
-        act=${() => api("POST /v1/secret/rotate", { revokeTokens })} onDone=${onDone} onClose=${() => setAsking(false)}>
+        act=${change("POST /v1/secret/rotate", { revokeTokens })} onDone=${onDone} onClose=${() => setAsking(false)}>
         <p>Hosts are served meanwhile. Unused login links and join tokens end, and copies of cluster.secret on other machines must be made again.</p>
         <p>Users and API tokens keep their access. If an intruder may have used the secret, check them under Users and tokens.</p>
         <label class="check"><input type="checkbox" checked=${revokeTokens}

@@ -1,4 +1,14 @@
-import { apiOver, replyIn, warningsIn } from "../../../api/client/api-call.ts";
+import type { AdminReply } from "../../../api/api.ts";
+import {
+  type Api,
+  apiOver,
+  dryRunAt,
+  type InputOf,
+  mayLose,
+  type RouteName,
+  replyIn,
+  warningsIn,
+} from "../../../api/client/api-call.ts";
 import { root } from "./root.ts";
 import { keepSessionKey, sessionHeaders } from "./session-key.ts";
 
@@ -11,8 +21,48 @@ export function onWarning(listener: typeof warn): void {
   warn = listener;
 }
 
-/** Calls the API of the brick that serves this page. Failures are returned, never thrown. */
-export const api = apiOver(async ({ method, path, body }) => {
+let confirm = async (_losses: readonly string[]) => false;
+
+/** Sets the function that asks the user whether a change may delete or replace these things. */
+export function onLosses(listener: typeof confirm): void {
+  confirm = listener;
+}
+
+/**
+ * Calls the API of the brick that serves this page. Failures are returned, never thrown. A change
+ * that would lose something is made only after the user has seen what, so no form can forget that.
+ */
+export const api = (async (route: RouteName, fields: object = {}) => {
+  if (!mayLose(route)) return send(route, fields as never);
+  const found = await dryRunAt(send, route, fields);
+  if (!found.ok) return found;
+  const { losses } = found.value;
+  if (losses.length === 0 || (await confirm(losses))) return send(route, fields as never);
+  return { ok: false, fault: { code: "conflict", message: "nothing was changed" } };
+}) as Api;
+
+/** A call as a value, so that a dialog can show what it would lose while the user still decides. */
+export interface Change {
+  /** Equal for equal calls. */
+  readonly key: string;
+  /** What the call would delete or replace, or null if it would be refused. */
+  losses(): Promise<readonly string[] | null>;
+  /** Without `areLossesShown`, it asks the user as `api` does. */
+  make(areLossesShown: boolean): Promise<AdminReply<unknown>>;
+}
+
+export function change<Name extends RouteName>(route: Name, fields: InputOf<Name>): Change {
+  return {
+    key: JSON.stringify([route, fields]),
+    losses: async () => {
+      const found = await dryRunAt(send, route, fields);
+      return found.ok ? found.value.losses : null;
+    },
+    make: (areLossesShown) => (areLossesShown ? send : api)(route as RouteName, fields as never),
+  };
+}
+
+const send = apiOver(async ({ method, path, body }) => {
   try {
     const signal = AbortSignal.timeout(timeoutMs);
     const headers = { ...sessionHeaders(), "content-type": "application/json" };
@@ -23,7 +73,8 @@ export const api = apiOver(async ({ method, path, body }) => {
     for (const text of warningsIn(answer)) warn(text);
     return answer;
   } catch {
-    const doubt = method === "POST" ? "; it may still have carried out the change" : "";
+    const isChange = method === "POST" && JSON.parse(body).dryRun !== true;
+    const doubt = isChange ? "; it may still have carried out the change" : "";
     const message = `this brick does not answer${doubt}`;
     return { ok: false, fault: { code: "unavailable", message } };
   }

@@ -1,8 +1,36 @@
 import { useEffect, useState } from "preact/hooks";
-import { onWarning } from "../cluster/api.ts";
+import { onLosses, onWarning } from "../cluster/api.ts";
+import { Dialog } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
-import { notice } from "../parts/notice.ts";
+import { lossesNotice, notice } from "../parts/notice.ts";
 import { sentence } from "../text/words.ts";
+
+interface Question {
+  readonly losses: readonly string[];
+  readonly resolve: (mayGoOn: boolean) => void;
+}
+
+/** Asks before a change deletes or replaces what its own form has not shown. */
+export function LossQuestion() {
+  const [[question], setQuestions] = useState<readonly Question[]>([]);
+  useEffect(() => {
+    onLosses(
+      (losses) => new Promise((resolve) => setQuestions((all) => [...all, { losses, resolve }])),
+    );
+  }, []);
+  if (question === undefined) return null;
+  const answer = (mayGoOn: boolean) => {
+    setQuestions((all) => all.filter((other) => other !== question));
+    question.resolve(mayGoOn);
+  };
+  return html`<${Dialog} key=${question} title="Delete or replace this?" onClose=${() => answer(false)}>
+    ${lossesNotice(question.losses)}
+    <div class="actions">
+      <button class="button" onClick=${() => answer(false)}>Go back</button>
+      <button class="button danger" onClick=${() => answer(true)}>Go on</button>
+    </div>
+  <//>`;
+}
 
 /** Shows the protection that the user's changes have ended, until the user dismisses it. */
 export function Warnings() {

@@ -1,5 +1,5 @@
 import type { Host } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -12,7 +12,7 @@ export function RemoveHost({ host, onClose }: { host: Host; onClose: () => void 
   const title = hostTitle(host);
   const names = host.volumes.map(({ name }) => name);
   const force = host.connected.length > 0;
-  const act = () => api("POST /v1/hosts/{name}/remove", { name: host.name, deny: true, force });
+  const act = change("POST /v1/hosts/{name}/remove", { name: host.name, deny: true, force });
   const onDone = () => {
     say(`${title} is removed`);
     onClose();

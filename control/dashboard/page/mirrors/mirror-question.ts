@@ -1,6 +1,6 @@
-import { useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import type { Mirror } from "../../../api/resources/mirror-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -15,7 +15,6 @@ export function MirrorQuestion(props: { mirror: Mirror; verb: MirrorVerb; onClos
   const { say } = usePage();
   const [isAlone, setAlone] = useState(false);
   const [disconnect, setDisconnect] = useState(false);
-  const outcome = useRef<string>(undefined);
   const asked = { name, ...(disconnect && { disconnect }) };
   const stopsHosts = verb === "demote" ? role === "primary" : verb !== "delete";
   const [button, text, act] = (
@@ -23,33 +22,29 @@ export function MirrorQuestion(props: { mirror: Mirror; verb: MirrorVerb; onClos
       failover: [
         "Fail over",
         `${site} stops serving its hosts and sends all that is left. Then this site serves hosts. No write is lost.`,
-        () => api("POST /v1/mirrors/{name}/failover", asked),
+        change("POST /v1/mirrors/{name}/failover", asked),
       ],
       force: [
         "Force failover",
         `This loses ${atRisk}. ${site} may still serve its hosts: stop them, and demote that site when it is back.`,
-        () => api("POST /v1/mirrors/{name}/failover", { ...asked, force: true }),
+        change("POST /v1/mirrors/{name}/failover", { ...asked, force: true }),
       ],
       demote: [
         "Demote",
         role === "secondary"
           ? "This cancels the planned failover. This site stays the secondary."
           : `Hosts lose these volumes here, and this site follows ${site}. A snapshot keeps what the volumes hold now.`,
-        async () => {
-          const reply = await api("POST /v1/mirrors/{name}/demote", asked);
-          if (reply.ok) outcome.current = reply.value.cancellation;
-          return reply;
-        },
+        change("POST /v1/mirrors/{name}/demote", asked),
       ],
       delete: [
         "Delete",
         "Nothing is mirrored any more. Both sites keep their volumes, except copies that were never complete.",
-        () => api("POST /v1/mirrors/{name}/delete", { name, force: isAlone }),
+        change("POST /v1/mirrors/{name}/delete", { name, force: isAlone }),
       ],
     } as const
   )[verb];
-  const onDone = () => {
-    say(outcome.current ?? `${button} ${name}: begun`);
+  const onDone = ({ cancellation }: { cancellation?: string }) => {
+    say(cancellation ?? `${button} ${name}: begun`);
     onClose();
   };
   return html`<${Confirm} title=${`${button} ${name}?`} verb=${button} mustType=${name} act=${act}

@@ -1,10 +1,13 @@
-import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { AdminFault, AdminReply } from "../../../api/api.ts";
+import type { Change } from "../cluster/api.ts";
 import { type Children, html, typed } from "./html.ts";
-import { refusalNotice } from "./notice.ts";
+import { lossesNotice, refusalNotice } from "./notice.ts";
 
 interface DialogProps {
   readonly title: string;
+  /** A call is in flight. It cannot be taken back, so Escape must not seem to cancel it. */
+  readonly isBusy?: boolean;
   readonly onClose: () => void;
   readonly children?: Children;
 }
@@ -27,10 +30,12 @@ export function useModal(onClose: () => void) {
   return { ref: dialog, onClose: () => isShown.current && onClose() };
 }
 
-export function Dialog({ title, onClose, children }: DialogProps) {
+export function Dialog({ title, isBusy = false, onClose, children }: DialogProps) {
   const modal = useModal(onClose);
   const id = useId();
-  return html`<dialog ...${modal} aria-labelledby=${id}>
+  // Browsers close a dialog at the second Escape even if its event `cancel` is prevented.
+  return html`<dialog ...${modal} closedby=${isBusy ? "none" : "closerequest"} aria-labelledby=${id}
+    onCancel=${(event: Event) => isBusy && event.preventDefault()}>
     <h2 id=${id}>${title}</h2>
     ${children}
   </dialog>`;
@@ -52,6 +57,32 @@ export function useChange() {
   return { isBusy, refusal, carryOut };
 }
 
+/** A form that is being typed into is tried out only after a pause of this length. */
+const typingMs = 200;
+
+/** What the change would lose: undefined until that is known, and null if it would be refused. */
+function useLosses(change: Change | undefined) {
+  const [known, setKnown] = useState<{ key: string; losses: readonly string[] | null }>();
+  useEffect(() => {
+    if (change === undefined) return;
+    let isWanted = true;
+    const ask = async () => {
+      const losses = await change.losses();
+      if (isWanted) setKnown({ key: change.key, losses });
+    };
+    const timer = setTimeout(ask, known === undefined ? 0 : typingMs);
+    return () => {
+      isWanted = false;
+      clearTimeout(timer);
+    };
+  }, [change?.key]);
+  // The last answer stays in view meanwhile, so that the buttons do not jump.
+  return {
+    shown: known?.losses ?? [],
+    losses: known?.key === change?.key ? known?.losses : undefined,
+  };
+}
+
 interface ConfirmProps {
   readonly title: string;
   /** The label of the confirm button, such as "Delete". */
@@ -61,8 +92,10 @@ interface ConfirmProps {
   readonly isDanger?: boolean;
   /** Text that explains the consequences of confirming. */
   readonly children?: Children;
-  readonly act: () => Promise<AdminReply<unknown>>;
-  readonly onDone: () => void;
+  /** For a `Change`, the dialog lists what it would delete or replace. */
+  readonly act: Change | (() => Promise<AdminReply<unknown>>);
+  /** Gets the reply. */
+  readonly onDone: (value: unknown) => void;
   readonly onClose: () => void;
 }
 
@@ -71,14 +104,19 @@ export function Confirm(props: ConfirmProps) {
   const { title, verb, mustType, isDanger = true, children, act, onDone, onClose } = props;
   const [text, setText] = useState("");
   const { isBusy, refusal, carryOut } = useChange();
+  const change = typeof act === "function" ? undefined : act;
+  const { shown, losses } = useLosses(change);
   const id = useId();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    if ((await carryOut(act())) !== null) onDone();
+    const reply = typeof act === "function" ? act() : act.make(Array.isArray(losses));
+    const value = await carryOut(reply);
+    if (value !== null) onDone(value);
   };
-  return html`<${Dialog} title=${title} onClose=${onClose}>
+  return html`<${Dialog} title=${title} isBusy=${isBusy} onClose=${onClose}>
     <form class="stack" onSubmit=${onSubmit}>
       ${children}
+      ${lossesNotice(shown)}
       ${
         mustType !== undefined &&
         html`<div>
@@ -89,8 +127,9 @@ export function Confirm(props: ConfirmProps) {
       }
       ${refusalNotice(refusal)}
       <div class="actions">
-        <button type="button" class="button" onClick=${onClose}>Cancel</button>
+        <button type="button" class="button" disabled=${isBusy} onClick=${onClose}>Cancel</button>
         <button class=${`button ${isDanger ? "danger" : "main"}`}
+          aria-disabled=${change !== undefined && losses === undefined}
           disabled=${isBusy || (mustType !== undefined && text !== mustType)}>${verb}</button>
       </div>
     </form>

@@ -23,6 +23,14 @@ export function refusalNotice(refusal: AdminFault | null) {
   </div>`;
 }
 
+/** Lists what a change would delete or replace. */
+export function lossesNotice(losses: readonly string[]) {
+  const items = losses.map((loss) => html`<li>${withCode(sentence(loss))}</li>`);
+  return html`<div class="losses" role="status">
+    ${items.length > 0 && notice("warning", html`<b>If you go on:</b><ul>${items}</ul>`)}
+  </div>`;
+}
+
 export function tag(tone: Tone, text: string, picture?: IconName) {
   return html`<span class=${`tag ${tone}`}>${picture && icon(picture)}${text}</span>`;
 }

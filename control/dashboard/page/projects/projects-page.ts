@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Project } from "../../../api/resources/project-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
@@ -72,7 +72,7 @@ export function ProjectsPanel() {
     ${
       asked?.verb === "delete" &&
       html`<${Confirm} title=${`Delete ${name}?`} verb="Delete" onDone=${onClose} onClose=${onClose}
-        act=${() => api("POST /v1/projects/{name}/delete", { name })}>
+        act=${change("POST /v1/projects/{name}/delete", { name })}>
         <p>Only a project without volumes, hosts, users and tokens can be deleted.</p><//>`
     }
   </section>`;

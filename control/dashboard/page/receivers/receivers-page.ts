@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Receiver } from "../../../api/receivers/receiver-routes.ts";
-import { api } from "../cluster/api.ts";
+import { api, change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
@@ -43,7 +43,7 @@ export function ReceiversPage() {
           onDone=${() => done(`${name} has got a test message`)} onClose=${onClose}>
           <p>Brick ${live.overview.brick} sends a test message.</p><//>`
       : html`<${Confirm} title=${`Remove ${name}?`} verb="Remove" onClose=${onClose}
-          act=${() => api("POST /v1/receivers/{name}/remove", { name })} onDone=${() => done(`${name} is removed`)}>
+          act=${change("POST /v1/receivers/{name}/remove", { name })} onDone=${() => done(`${name} is removed`)}>
           <p>It gets no more messages, and END forgets its URL or password.</p><//>`;
   return html`<div class="page">
     <header class="title">

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { api, change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -24,12 +24,11 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
   const { name, connected } = volume;
   const hosts = new Set(connected.map(({ host }) => host)).size;
   const text = recoveryPointText(recoveryPoint, now);
-  const act = () =>
-    api("POST /v1/volumes/{name}/rollback", {
-      name: volume.uuid,
-      ...choiceOf(recoveryPoint),
-      force: isForced,
-    });
+  const act = change("POST /v1/volumes/{name}/rollback", {
+    name: volume.uuid,
+    ...choiceOf(recoveryPoint),
+    force: isForced,
+  });
   const onDone = () => {
     say(`${name} is rolled back to ${text}`);
     onClose();
@@ -109,7 +108,7 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
 export function DeleteSnapshot({ recoveryPoint, onClose }: Omit<PastQuestionProps, "volume">) {
   const { say } = usePage();
   const { id, name, volumes } = recoveryPoint.snapshot!;
-  const act = () => api("POST /v1/snapshots/{name}/delete", { name: id });
+  const act = change("POST /v1/snapshots/{name}/delete", { name: id });
   const onDone = () => {
     say(`${name} is deleted`);
     onClose();

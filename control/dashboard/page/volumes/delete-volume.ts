@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -14,13 +14,12 @@ export function DeleteVolume({ volume, onClose }: { volume: Volume; onClose: () 
   const [keepSnapshots, setKeeping] = useState(false);
   const { name, usedBytes } = volume;
   const hosts = new Set(volume.connected.map(({ host }) => host)).size;
-  const act = () =>
-    api("POST /v1/volumes/{name}/delete", {
-      name: volume.uuid,
-      force: hosts > 0,
-      now: isForGood,
-      keepSnapshots,
-    });
+  const act = change("POST /v1/volumes/{name}/delete", {
+    name: volume.uuid,
+    force: hosts > 0,
+    now: isForGood,
+    keepSnapshots,
+  });
   const onDone = () => {
     say(isForGood ? `${name} is destroyed` : `${name} is deleted`);
     go("/volumes");

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { DeletedVolume } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { api, change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -79,7 +79,7 @@ function Restore({ volume, onClose }: DeletedProps) {
 
 function Destroy({ volume, onClose }: DeletedProps) {
   const { say } = usePage();
-  const act = () => api("POST /v1/deleted-volumes/{volume}/destroy", { volume: volume.uuid });
+  const act = change("POST /v1/deleted-volumes/{volume}/destroy", { volume: volume.uuid });
   const onDone = () => {
     say(`${volume.name} is destroyed`);
     onClose();

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -19,7 +19,7 @@ export function PinVolume({ volume, onClose }: VolumeDialogProps) {
   const bricks = Object.values(live.bricks)
     .filter(({ number, status, spare }) => (status === "up" && !spare) || number === pin?.brick)
     .sort((a, b) => a.number - b.number);
-  const act = () => api("POST /v1/volumes/{name}/pin", { name, brick: chosen || undefined });
+  const act = change("POST /v1/volumes/{name}/pin", { name, brick: chosen || undefined });
   const onDone = () => {
     say(chosen === 0 ? `${name} has no pinned copy` : `Brick ${chosen} gets a pinned copy`);
     onClose();

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { portalsOf } from "../cluster/portals.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -20,7 +20,7 @@ export function ProtectVolume({ volume, onClose }: VolumeDialogProps) {
   const [chosen, choose] = useState<ColdData>({ ...volume, compress: volume.compress ?? false });
   const { copies, code = volume.code && "off", compress } = chosen;
   const bricks = portalsOf(live).filter(({ status }) => status === "up").length;
-  const act = () => api("POST /v1/volumes/{name}/set", { name, copies, code, compress });
+  const act = change("POST /v1/volumes/{name}/set", { name, copies, code, compress });
   const onDone = () => {
     if (copies === volume.copies || code) say(`The protection of ${name} is changed`);
     else if (copies > volume.copies) say(`More copies of ${name} are being made`);

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -14,7 +14,7 @@ export function RenameVolume({ volume, onClose }: { volume: Volume; onClose: () 
   const [to, setTo] = useState(name);
   const id = useId();
   const hosts = new Set(volume.connected.map(({ host }) => host)).size;
-  const act = () => api("POST /v1/volumes/{name}/rename", { name, to, force: hosts > 0 });
+  const act = change("POST /v1/volumes/{name}/rename", { name, to, force: hosts > 0 });
   const onDone = () => {
     say(`${name} is called ${to} now`);
     onClose();

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -20,12 +20,11 @@ export function ResizeVolume({ volume, onClose }: VolumeDialogProps) {
   const [acceptLoss, setAcceptLoss] = useState(false);
   const wanted = sizeBytesOf(input);
   const isSmaller = wanted !== null && wanted < sizeBytes;
-  const act = () =>
-    api("POST /v1/volumes/{name}/resize", {
-      name,
-      sizeBytes: wanted ?? 0,
-      ...(isSmaller && { shrink: true, force: connected.length > 0, acceptLoss }),
-    });
+  const act = change("POST /v1/volumes/{name}/resize", {
+    name,
+    sizeBytes: wanted ?? 0,
+    ...(isSmaller && { shrink: true, force: connected.length > 0, acceptLoss }),
+  });
   const onDone = () => {
     say(`${name} has ${sizeText(wanted!)} now`);
     onClose();

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Job } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
@@ -23,7 +23,7 @@ export function RestoreDamage({ volume, damage }: RestoreDamageProps) {
   return html`${notice("warning", text)}${
     isAsked &&
     html`<${Confirm} title=${`Give up the damaged parts of ${volume}?`} verb="Give up" mustType=${volume}
-      onDone=${close} onClose=${close} act=${() => api("POST /v1/backups/accept-loss", { volume })}>
+      onDone=${close} onClose=${close} act=${change("POST /v1/backups/accept-loss", { volume })}>
       <p>Reads of them will fail until they are overwritten. This includes damage that the restore finds later.</p>
     <//>`
   }`;

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { hostTitle } from "../hosts/host-name.ts";
@@ -77,7 +77,7 @@ interface DenyHostProps {
 
 function DenyHost({ volume, host, force, onClose }: DenyHostProps) {
   const { say } = usePage();
-  const act = () => api("POST /v1/volumes/{name}/deny", { name: volume, to: host, force });
+  const act = change("POST /v1/volumes/{name}/deny", { name: volume, to: host, force });
   const onDone = () => {
     say(`${host} may no longer use ${volume}`);
     onClose();
