@@ -37,10 +37,17 @@ import { serialAdd } from "./wire/serial32.ts";
 
 /** One TCP connection of an initiator: PDU dispatch, login and idle checks (RFC 7143 §8.1). */
 
+interface ConnectionEnds {
+  readonly remote: { address: string; port: number };
+  readonly localHost: string;
+  /** Whether root or the user who runs the portal has opened the connection, on this machine. */
+  readonly isOwner: boolean;
+}
+
 /** Creates the state of a new connection. `remote` is the initiator's "ADDRESS:PORT". */
 export function openConnection(
   portalGroup: PortalGroup,
-  { remote, localHost }: { remote: { address: string; port: number }; localHost: string },
+  { remote, localHost, isOwner }: ConnectionEnds,
   wake: () => void,
   isClosedByHost = () => false,
 ): Connection {
@@ -54,7 +61,7 @@ export function openConnection(
     stream: new PduStream(),
     outbox: new Outbox(),
     phase: "login",
-    login: startLogin(loginPolicy(portalGroup, { address: remote.address, localHost })),
+    login: startLogin(loginPolicy(portalGroup, { address: remote.address, localHost, isOwner })),
     session: null,
     statSn: 1,
     closing: null,

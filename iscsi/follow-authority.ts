@@ -36,7 +36,7 @@ export function followAuthority(portalGroup: PortalGroup): { stop(): void } {
 }
 
 function isForbidden({ portalGroup, identity }: Session): boolean {
-  return portalGroup.authority.target(identity.initiatorName, identity.targetName) === "forbidden";
+  return portalGroup.authority.target(identity, identity.targetName) === "forbidden";
 }
 
 /** A session of a volume's own target never goes on under a later grant of its host. */
@@ -50,12 +50,12 @@ function hasLostGrant({ attachedUnits, identity }: Session): boolean {
 function wouldReturnUnproven(session: Session): boolean {
   const { portalGroup, identity, luns } = session;
   if (luns.size > 0) return false;
-  const target = portalGroup.authority.target(identity.initiatorName, identity.targetName);
+  const target = portalGroup.authority.target(identity, identity.targetName);
   return target !== "absent" && isProofStale(portalGroup, session);
 }
 
 /** Whether a discovery session could list the targets of a later host of the same name. */
 function hasLostName({ portalGroup, identity, proven }: Session): boolean {
-  const proof = portalGroup.authority.proof(identity.initiatorName, null);
+  const proof = portalGroup.authority.proof(identity, null);
   return proof.method === "none" ? proven : !proven || proof.account === null;
 }

@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type net from "node:net";
 import { isSocketClosedByPeer } from "../brick/platform/linux/c-library-io.ts";
+import { peerUserOf } from "../brick/platform/linux/socket-owner-io.ts";
 import { createTcpServer } from "../brick/platform/linux/tcp-server-io.ts";
 import { adoptSocket, descriptorOf, type OnRead } from "../brick/rpc/adopt-socket-io.ts";
 import { plainAddress } from "../brick/rpc/ip-address.ts";
@@ -113,7 +114,9 @@ function driveSocket(
     const fd = descriptorOf(socket);
     return fd === null || isSocketClosedByPeer(fd);
   };
-  const connection = openConnection(portalGroup, { remote, localHost }, wake, isClosedByHost);
+  const user = peerUserOf(accepted);
+  const ends = { remote, localHost, isOwner: user === 0 || user === process.geteuid?.() };
+  const connection = openConnection(portalGroup, ends, wake, isClosedByHost);
   connections.add(connection);
   let isPaced = true;
   const onread: OnRead = {

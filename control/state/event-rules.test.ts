@@ -370,7 +370,7 @@ test("changes of access are logged without secrets", () => {
     "access_changed/info: volume disk0 is open to all hosts, without authentication",
     "access_changed/info: volume disk0 is no longer open to all hosts",
     `access_changed/info: volume disk0 denied to ${initiator}`,
-    "access_changed/info: volume disk0 is open to all hosts at loopback portals",
+    "access_changed/info: volume disk0 is open at loopback portals",
     `access_changed/info: host ${initiator} removed`,
     "access_changed/info: discovery has new credentials of its own",
     "access_changed/info: discovery has no credentials of its own",

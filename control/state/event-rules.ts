@@ -245,7 +245,7 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
     events.push(onVolume(volume, "access_changed", text));
   }
   if (!old.loopback && volume.loopback) {
-    const text = `volume ${name} is open to all hosts at loopback portals`;
+    const text = `volume ${name} is open at loopback portals`;
     events.push(onVolume(volume, "access_changed", text));
   }
   if (old.access === volume.access) return events;

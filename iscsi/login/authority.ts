@@ -1,4 +1,5 @@
 import { unguessableSecretBytes } from "../wire/limits.ts";
+import type { LoginIdentity } from "./login-request.ts";
 
 /**
  * Decides which initiators may use which volumes. The portal caches nothing: it queries at each
@@ -16,11 +17,11 @@ export interface Authority {
    */
   catchUp(done: (isCurrent: boolean) => void): void;
   /** The targets that an initiator may discover, sorted by name, each with its LUNs. */
-  targets(initiatorName: string): TargetView[];
+  targets(caller: Caller): TargetView[];
   /** Looks up a target. Returns "forbidden" if it exists but this initiator may not use it. */
-  target(initiatorName: string, targetName: string): TargetView | "absent" | "forbidden";
+  target(caller: Caller, targetName: string): TargetView | "absent" | "forbidden";
   /** How a login must authenticate. `targetName` is null for a discovery session. */
-  proof(initiatorName: string, targetName: string | null): Proof;
+  proof(caller: Caller, targetName: string | null): Proof;
   /**
    * Whether the initiator port has lost a volume by a forced command, and would take this one for
    * the disk that it knew. Such a port may not use the volume through this target.
@@ -34,6 +35,9 @@ export interface Authority {
   /** Calls `listener` after each change to targets, access rules or the redirect. */
   onChange(listener: () => void): { stop(): void };
 }
+
+/** What is known of an initiator before it authenticates. */
+export type Caller = Pick<LoginIdentity, "initiatorName" | "isOwner">;
 
 /** A target as one initiator sees it: LUN -> volume name. LUN 0 may be missing. */
 export interface TargetView {

@@ -26,6 +26,8 @@ export interface LoginIdentity {
   targetName: string;
   /** InitiatorAlias, for display: often the host name. Empty if none was sent. */
   alias: string;
+  /** Whether the connection comes from this machine, from root or the user who runs the portal. */
+  isOwner: boolean;
 }
 
 export interface Refusal {
@@ -80,7 +82,7 @@ export function headerFault(
 export function identify(
   request: LoginRequest,
   offers: ReadonlyMap<string, string>,
-): { ok: true; identity: LoginIdentity } | ({ ok: false } & Refusal) {
+): { ok: true; identity: Omit<LoginIdentity, "isOwner"> } | ({ ok: false } & Refusal) {
   const missing = (key: string) => {
     const status = loginStatus.missingParameter;
     return { ok: false, status, reason: `no ${key}` } as const;

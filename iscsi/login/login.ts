@@ -29,6 +29,7 @@ import { loginStatus } from "./login-status.ts";
 /** The decisions that a login needs from the portal. */
 export interface LoginPolicy {
   readonly portalGroupTag: number;
+  readonly isOwner: LoginIdentity["isOwner"];
   readonly challenges: ChallengeSource;
   /** Whether the portal knows its targets and access rules yet. */
   isReady(): boolean;
@@ -200,7 +201,7 @@ function identifyInitiator(
   const { policy } = login;
   const identified = identify(request, values);
   if (!identified.ok) return refusal(request, identified.status, identified.reason);
-  const { identity } = identified;
+  const identity = { ...identified.identity, isOwner: policy.isOwner };
   // From here on a refusal is logged with the initiator's name.
   login.identity = identity;
   const address = identity.discovery ? null : policy.redirect(identity.initiatorName);

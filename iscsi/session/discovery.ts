@@ -20,7 +20,7 @@ export function findTargets(session: Session, wanted: string): TextPair[] {
   const pairs: TextPair[] = [];
   // A target that takes a grant's own secret is not discovered, but its session may ask for it.
   const targets = identity.discovery
-    ? portalGroup.authority.targets(identity.initiatorName)
+    ? portalGroup.authority.targets(identity)
     : [{ name: identity.targetName }];
   for (const { name } of targets) {
     if (wanted === "All" || wantedName === name) pairs.push(["TargetName", name], ...addresses);

@@ -72,8 +72,7 @@ export function mustProve(
   portalGroup: PortalGroup,
   { proven, identity }: Pick<AcceptedLogin, "proven" | "identity">,
 ): boolean {
-  const { initiatorName, targetName } = identity;
-  return !proven && portalGroup.authority.proof(initiatorName, targetName).method === "chap";
+  return !proven && portalGroup.authority.proof(identity, identity.targetName).method === "chap";
 }
 
 /** Whether the secret that the login has proven is no longer the one that its target asks for. */
@@ -82,7 +81,7 @@ export function isProofStale(
   { identity, provenGrantId }: Pick<AcceptedLogin, "identity" | "provenGrantId">,
 ): boolean {
   if (identity.discovery) return false;
-  return grantIdOf(authority.proof(identity.initiatorName, identity.targetName)) !== provenGrantId;
+  return grantIdOf(authority.proof(identity, identity.targetName)) !== provenGrantId;
 }
 
 /** Identifies the I_T nexus (RFC 7143 §4.4.3) within this portal group. */
@@ -93,11 +92,12 @@ function nexusKey(identity: LoginIdentity): string {
 /** The policy for a login from `address` that reached this machine at `localHost`. */
 export function loginPolicy(
   portalGroup: PortalGroup,
-  { address, localHost }: Pick<Connection, "address" | "localHost">,
+  { address, localHost, isOwner }: Pick<Connection, "address" | "localHost"> & { isOwner: boolean },
 ): LoginPolicy {
   const { authority, pendingChallenges } = portalGroup;
   return {
     portalGroupTag: portalGroup.tag,
+    isOwner,
     challenges: {
       drawBytes: portalGroup.secretBytes,
       isPending: (challenge) => pendingChallenges.has(challenge.toString("hex")),
@@ -109,9 +109,7 @@ export function loginPolicy(
       const redirect = authority.redirect(initiatorName);
       return redirect === null ? null : withHostFor(redirect.address, localHost);
     },
-    proof: ({ initiatorName, discovery, targetName }) => {
-      return authority.proof(initiatorName, discovery ? null : targetName);
-    },
+    proof: (identity) => authority.proof(identity, identity.discovery ? null : identity.targetName),
     admit: (identity, tsih) => admit(portalGroup, { ...identity, address }, tsih),
   };
 }
@@ -121,7 +119,7 @@ function admit(
   identity: LoginIdentity & { address: string },
   tsih: number,
 ): LoginRefusal | null {
-  const { initiatorName, targetName, discovery } = identity;
+  const { targetName, discovery } = identity;
   const refuse = (status: number, reason = `${targetName} does not admit it`) => {
     return { status, reason };
   };
@@ -132,18 +130,18 @@ function admit(
     if (status !== null) return refuse(status);
   }
   if (discovery) return null;
-  const view = portalGroup.authority.target(initiatorName, targetName);
+  const view = portalGroup.authority.target(identity, targetName);
   if (view === "forbidden") return refuse(loginStatus.notAuthorized);
   const [first] = volumesOf(portalGroup, identity).values();
   if (first === undefined) {
     if (view === "absent") return refuse(loginStatus.notFound, `there is no target ${targetName}`);
     if (!isOrphanOf(portalGroup, identity, view)) return refuse(loginStatus.notFound);
-    const why = `a forced command has ended its session at ${targetName}, and this may be that session: stop all that used the disk there, and run \`endisk volume forget-host VOLUME ${initiatorName}\``;
+    const why = `a forced command has ended its session at ${targetName}, and this may be that session: stop all that used the disk there, and run \`endisk volume forget-host VOLUME ${identity.initiatorName}\``;
     return refuse(loginStatus.removed, why);
   }
   // A session that replaces an older one is always admitted.
   if (portalGroup.nexuses.has(nexusKey(identity))) return null;
-  const provenGrantId = grantIdOf(portalGroup.authority.proof(initiatorName, targetName));
+  const provenGrantId = grantIdOf(portalGroup.authority.proof(identity, targetName));
   const { sessions, connectionLimits } = portalGroup;
   const host = { ...identity, provenGrantId };
   const full =

@@ -333,7 +333,10 @@ test("the RFC 7144 queries and I_T NEXUS RESET affect only the requesting nexus"
 test("a cold reset of a shared target spares the hosts that share no volume with it", async () => {
   const { portalGroup } = twoDisks();
   const diskOf = (host: string) => (host.endsWith("stranger") ? "disk2" : "disk1");
-  portalGroup.authority.target = (host) => ({ name: shared, luns: new Map([[0, diskOf(host)]]) });
+  portalGroup.authority.target = ({ initiatorName: host }) => ({
+    name: shared,
+    luns: new Map([[0, diskOf(host)]]),
+  });
   const hosts = ["asker", "partner", "stranger"].map((name) => {
     const initiator = new TestInitiator(portalGroup);
     initiator.login({ target: shared, name: `iqn.2026-11.test:${name}` });

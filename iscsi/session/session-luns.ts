@@ -29,7 +29,7 @@ import type { PortalGroup, ScsiTask, Session } from "./session-state.ts";
 
 /** The volumes that a session may use, by LUN, ascending. Empty if there is no such target. */
 export function volumesOf(portalGroup: PortalGroup, identity: LoginIdentity): Map<number, Volume> {
-  const view = portalGroup.authority.target(identity.initiatorName, identity.targetName);
+  const view = portalGroup.authority.target(identity, identity.targetName);
   const volumes = new Map<number, Volume>();
   if (typeof view === "string") return volumes;
   const port = initiatorPortOf(identity);

@@ -1,5 +1,5 @@
 import type { VolumeDirectory } from "../../brick/volume/volume.ts";
-import type { Authority, Proof, TargetView } from "../login/authority.ts";
+import type { Authority, Caller, Proof, TargetView } from "../login/authority.ts";
 import { openAuthority } from "../login/open-authority.ts";
 
 /**
@@ -34,17 +34,17 @@ export class TestAuthority implements Authority {
     done(true);
   }
 
-  targets(initiatorName: string): TargetView[] {
-    const all = [...this.#open.targets(initiatorName), ...this.extraTargets.values()];
+  targets(caller: Caller): TargetView[] {
+    const all = [...this.#open.targets(caller), ...this.extraTargets.values()];
     return all.filter(({ name }) => !this.forbidden.has(name));
   }
 
-  target(initiatorName: string, targetName: string): TargetView | "absent" | "forbidden" {
+  target(caller: Caller, targetName: string): TargetView | "absent" | "forbidden" {
     if (this.forbidden.has(targetName)) return "forbidden";
-    return this.extraTargets.get(targetName) ?? this.#open.target(initiatorName, targetName);
+    return this.extraTargets.get(targetName) ?? this.#open.target(caller, targetName);
   }
 
-  proof(initiatorName: string, _targetName: string | null): Proof {
+  proof({ initiatorName }: Caller, _targetName: string | null): Proof {
     return this.proofs.get(initiatorName) ?? this.proofOfOthers;
   }
 

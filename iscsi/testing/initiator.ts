@@ -107,7 +107,7 @@ export class TestInitiator {
   constructor(portalGroup: PortalGroup, address = "192.0.2.9", localHost = "192.0.2.1") {
     this.#stream.dataBytesMax = 0xff_ffff;
     const remote = { address, port: 40_000 };
-    this.connection = openConnection(portalGroup, { remote, localHost }, () => {});
+    this.connection = openConnection(portalGroup, { remote, localHost, isOwner: true }, () => {});
   }
 
   sendBytes(bytes: Buffer): void {

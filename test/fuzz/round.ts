@@ -212,7 +212,11 @@ export class Round {
 
   #addActor(initiator: Initiator, behaviour: Behaviour, role: VolumeRole, temper: number): void {
     const ends = { remote: this.#address(behaviour), localHost: "192.0.2.254" };
-    const connection = openConnection(this.#target.portalGroup, ends, () => {});
+    const connection = openConnection(
+      this.#target.portalGroup,
+      { ...ends, isOwner: true },
+      () => {},
+    );
     const prng = this.#prng.fork();
     const link = new Link({ initiator, connection, coverage: this.coverage, prng, temper });
     link.readsSlowly = behaviour === "hostile" && this.#prng.chance(0.1);

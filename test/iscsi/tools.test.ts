@@ -50,6 +50,16 @@ test("iscsi-ls finds the target and its disk", { skip: missing("iscsi-ls") }, as
   assert.match(stdout, /Lun:0 +Type:DIRECT_ACCESS/);
 });
 
+const needsRoot =
+  process.getuid!() === 0 ? missing("iscsi-inq") : "only root can play another user";
+
+test("another local user does not get in", { skip: needsRoot }, async (context) => {
+  const url = `${await openDisk(context)}/${target}/0`;
+  await run("iscsi-inq", [url], { timeout: limitMs });
+  const nobody = { uid: 65534, cwd: "/", timeout: limitMs };
+  await assert.rejects(run("iscsi-inq", [url], nobody), /Authorization failure/i);
+});
+
 test("discovery reports the address that the initiator connected to, IPv4 or IPv6", async (context) => {
   const directory = memoryDirectory([new MemoryVolume("disk", 64 << 20)]);
   const portal = await startPortal({

@@ -287,7 +287,7 @@ export const volume = z
     servedBy: about(brickNumber.optional(), "absent while no host uses it"),
     access: about(
       z.enum(["everyone", "loopback", "named", "nobody"]),
-      "everyone: without authentication; loopback: every host at portals on loopback addresses",
+      "everyone: without authentication; loopback: root and the brick's user, at portals on loopback",
     ),
     allowed: about(
       z.array(z.object({ host: z.string(), ...grantTerms })),

@@ -15,6 +15,7 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
  * Decides whether a host may use a volume, and whether it must authenticate. A new volume is open
  * to all hosts at loopback portals and to none elsewhere, unless the operator opens it. Once it has
  * an access list, only the listed hosts may use it; when the last one is denied, none may.
+ * For local users other than root and the brick's own, a loopback portal is like any other.
  *
  *     host is on the        host's record      portal         access
  *     access list
@@ -30,7 +31,7 @@ export type AccessRule = "unproven" | "proven" | "refused";
 export interface PortalLogin {
   /** The initiator's iSCSI name, in canonical form. */
   readonly initiator: string;
-  /** Whether the portal listens on a loopback address. */
+  /** Whether the portal listens on loopback, and root or the brick's own user connects to it. */
   readonly loopback: boolean;
 }
 

@@ -41,7 +41,10 @@ test("a grant's secret opens only its volume, and is demanded even if that is op
   await openSession(cluster, 1, oldHost, secret);
   await openSession(cluster, 1, oldHost, otherSecret, "second");
   assert.deepEqual(
-    connect(cluster, 1, oldHost).connection.portalGroup.authority.targets(oldHost),
+    connect(cluster, 1, oldHost).connection.portalGroup.authority.targets({
+      initiatorName: oldHost,
+      isOwner: true,
+    }),
     [],
   );
 });

@@ -33,6 +33,8 @@ function chapOf(initiator: string | null): ChapRecord {
   };
 }
 
+const owner = (initiatorName: string) => ({ initiatorName, isOwner: true });
+
 function setUp(loopback: boolean) {
   const cluster = new TestCluster(2);
   for (const [index, name] of ["disk", "other"].entries()) {
@@ -57,29 +59,38 @@ function setUp(loopback: boolean) {
 
 test("an initiator discovers each volume that it may use under one LUN number", () => {
   const { authority, common } = setUp(false);
-  assert.deepEqual(authority.targets(prover), [{ name: common, luns: new Map([[4, "disk"]]) }]);
+  assert.deepEqual(authority.targets(owner(prover)), [
+    { name: common, luns: new Map([[4, "disk"]]) },
+  ]);
   const own = { name: target("disk"), luns: new Map([[0, "disk"]]) };
-  assert.deepEqual(authority.target(prover, own.name), own, "a host that knows it still gets in");
-  assert.deepEqual(authority.targets(prover.toUpperCase()), authority.targets(prover));
-  assert.deepEqual(authority.targets(stranger), []);
+  assert.deepEqual(
+    authority.target(owner(prover), own.name),
+    own,
+    "a host that knows it still gets in",
+  );
+  assert.deepEqual(
+    authority.targets(owner(prover.toUpperCase())),
+    authority.targets(owner(prover)),
+  );
+  assert.deepEqual(authority.targets(owner(stranger)), []);
   const atLoopback = setUp(true).authority;
   assert.deepEqual(
-    atLoopback.targets(stranger).map(({ name }) => name),
+    atLoopback.targets(owner(stranger)).map(({ name }) => name),
     [target("other")],
   );
 });
 
 test("a target lookup returns its LUNs, 'forbidden' or 'absent'", () => {
   const { authority, common } = setUp(false);
-  assert.deepEqual(authority.target(prover, common), {
+  assert.deepEqual(authority.target(owner(prover), common), {
     name: common,
     luns: new Map([[4, "disk"]]),
   });
-  assert.equal(authority.target(stranger, common), "forbidden");
-  assert.equal(authority.target(stranger, target("disk")), "forbidden");
-  assert.equal(authority.target(prover, target("other")), "forbidden");
-  assert.equal(authority.target(prover, target("nowhere")), "absent");
-  assert.equal(authority.target(prover, "iqn.2026-11.example:elsewhere"), "absent");
+  assert.equal(authority.target(owner(stranger), common), "forbidden");
+  assert.equal(authority.target(owner(stranger), target("disk")), "forbidden");
+  assert.equal(authority.target(owner(prover), target("other")), "forbidden");
+  assert.equal(authority.target(owner(prover), target("nowhere")), "absent");
+  assert.equal(authority.target(owner(prover), "iqn.2026-11.example:elsewhere"), "absent");
 });
 
 test("a CHAP account has the decrypted secrets, and the strongest algorithm first", () => {
@@ -91,30 +102,37 @@ test("a CHAP account has the decrypted secrets, and the strongest algorithm firs
     mutual: { user: "two", secret: Buffer.from(`of ${prover} in return`) },
   };
   for (const name of [target("disk"), common, target("other"), target("nowhere"), null]) {
-    assert.deepEqual(authority.proof(prover, name), { method: "chap", account }, String(name));
+    assert.deepEqual(
+      authority.proof(owner(prover), name),
+      { method: "chap", account },
+      String(name),
+    );
   }
 });
 
 test("an unknown initiator is asked to authenticate, whether the target exists or not", () => {
   const { authority, common } = setUp(false);
   for (const name of [target("disk"), common, target("other"), target("nowhere"), null]) {
-    assert.deepEqual(authority.proof(stranger, name), { method: "chap", account: null });
+    assert.deepEqual(authority.proof(owner(stranger), name), { method: "chap", account: null });
   }
 });
 
 test("a loopback portal skips CHAP for volumes without an access list", () => {
   const { authority } = setUp(true);
-  assert.deepEqual(authority.proof(stranger, target("other")), { method: "none" });
-  assert.deepEqual(authority.proof(stranger, null), { method: "none" });
-  assert.deepEqual(authority.proof(stranger, target("nowhere")), { method: "none" });
-  assert.deepEqual(authority.proof(stranger, target("disk")), { method: "chap", account: null });
+  assert.deepEqual(authority.proof(owner(stranger), target("other")), { method: "none" });
+  assert.deepEqual(authority.proof(owner(stranger), null), { method: "none" });
+  assert.deepEqual(authority.proof(owner(stranger), target("nowhere")), { method: "none" });
+  assert.deepEqual(authority.proof(owner(stranger), target("disk")), {
+    method: "chap",
+    account: null,
+  });
 });
 
 test("discovery requires the discovery credentials once they are set", () => {
   const { cluster, authority } = setUp(true);
   cluster.ok({ type: "setDiscoveryChap", chap: chapOf(null) });
   for (const name of [prover, stranger]) {
-    const proof = authority.proof(name, null);
+    const proof = authority.proof(owner(name), null);
     assert.ok(proof.method === "chap" && proof.account !== null);
     assert.deepEqual(proof.account.secret, Buffer.from("secret of null"));
   }
@@ -125,7 +143,7 @@ test("a secret that cannot be decrypted denies access and is logged", () => {
   // The secret was encrypted for a different host, so it cannot be decrypted for this one.
   cluster.ok({ type: "setInitiator", name: stranger, chap: { ...chapOf(null), weakest: "md5" } });
   cluster.ok({ type: "allowVolume", name: "disk", initiator: stranger, lun: null });
-  const proof = authority.proof(stranger, target("disk"));
+  const proof = authority.proof(owner(stranger), target("disk"));
   assert.deepEqual(proof, { method: "chap", account: null });
   assert.ok(logged.length > 0 && logged.every((line) => line.includes(stranger)));
 });
@@ -150,4 +168,17 @@ test("listeners are notified only when access rules or the login redirect change
   after(3, () => cluster.ok({ type: "setDiscoveryChap", chap: chapOf(null) }));
   stop();
   after(3, () => cluster.ok({ type: "setDiscoveryChap", chap: null }));
+});
+
+test("another local user is a stranger at a loopback portal, also with a secret", () => {
+  const { authority } = setUp(true);
+  for (const initiatorName of [stranger, prover]) {
+    assert.notEqual(authority.target(owner(initiatorName), target("other")), "forbidden");
+    const caller = { initiatorName, isOwner: false };
+    assert.equal(authority.target(caller, target("other")), "forbidden");
+    assert.equal(authority.proof(caller, target("other")).method, "chap");
+    assert.equal(authority.proof(caller, null).method, "chap");
+  }
+  const withSecret = { initiatorName: prover, isOwner: false };
+  assert.notEqual(authority.target(withSecret, target("disk")), "forbidden");
 });

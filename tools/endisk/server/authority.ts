@@ -31,7 +31,13 @@ import {
   redirectTarget,
 } from "../../../control/state/hosts/access.ts";
 import { isOrphaned } from "../../../control/state/hosts/orphans.ts";
-import type { Authority, ChapAccount, Proof, TargetView } from "../../../iscsi/login/authority.ts";
+import type {
+  Authority,
+  Caller,
+  ChapAccount,
+  Proof,
+  TargetView,
+} from "../../../iscsi/login/authority.ts";
 
 interface AuthorityDeps {
   readonly self: BrickNumber;
@@ -102,9 +108,9 @@ export class ClusterAuthority implements Authority {
     void this.#parts.refresh(catchUpMsMax).then(done);
   }
 
-  targets(initiatorName: string): TargetView[] {
+  targets(caller: Caller): TargetView[] {
     const state = this.#parts.state();
-    const login = this.#login(initiatorName);
+    const login = this.#login(caller);
     const views = Object.values(state.volumes)
       .filter((volume) => accessRule(state, volume, login) !== "refused")
       // A grant with its own secret may be that of another project, for a host of the same name.
@@ -117,9 +123,9 @@ export class ClusterAuthority implements Authority {
     return views.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  target(initiatorName: string, targetName: string): TargetView | "absent" | "forbidden" {
+  target(caller: Caller, targetName: string): TargetView | "absent" | "forbidden" {
     const state = this.#parts.state();
-    const login = this.#login(initiatorName);
+    const login = this.#login(caller);
     const common = commonView(state, login);
     if (targetName === common.name) return common.luns.size > 0 ? common : "forbidden";
     const volume = volumeOf(state, targetName);
@@ -127,9 +133,9 @@ export class ClusterAuthority implements Authority {
     return accessRule(state, volume, login) === "refused" ? "forbidden" : volumeView(volume);
   }
 
-  proof(initiatorName: string, targetName: string | null): Proof {
+  proof(caller: Caller, targetName: string | null): Proof {
     const state = this.#parts.state();
-    const login = this.#login(initiatorName);
+    const login = this.#login(caller);
     if (targetName === null) return this.#discoveryProof(state, login);
     const volumes = volumesBehind(state, login, targetName);
     const [first] = volumes;
@@ -175,10 +181,10 @@ export class ClusterAuthority implements Authority {
     }
   }
 
-  #login(initiatorName: string): PortalLogin {
+  #login({ initiatorName, isOwner }: Caller): PortalLogin {
     // An invalid initiator name matches no host, so it can use only volumes that are open to all.
     const initiator = canonicalName(initiatorName) ?? initiatorName;
-    return { initiator, loopback: this.#parts.loopback };
+    return { initiator, loopback: this.#parts.loopback && isOwner };
   }
 
   #account(initiator: string | null, { user, secret, weakest, mutual }: ChapRecord): Proof {

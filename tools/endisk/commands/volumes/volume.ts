@@ -348,7 +348,10 @@ function addAccess(volume: Command): void {
     .option("--note <TEXT>", "text to show with the grant")
     .option("--host-project <PROJECT>", "the host is of this other project, which gets the data")
     .option("--no-auth", `allow ${everyone}`)
-    .option("--loopback", "allow everyone at loopback portals, as for a new volume")
+    .option(
+      "--loopback",
+      "allow root and the brick's user at loopback portals, as for a new volume",
+    )
     .option("--force", "even if a host that is logged in loses the volume by it")
     .addHelpText("after", allowHelp)
     .action(async (given: string, host: string | undefined, options: AllowOptions) => {
@@ -434,7 +437,7 @@ function accessText({ name, access, allowed }: Volume): string {
       : [table(["allowed host", "LUN of the common target", "grant", "note"], rows)];
   const general = {
     everyone: [`volume ${name} is open to everyone at every portal, without authentication`],
-    loopback: [`volume ${name} is open to everyone at loopback portals, and to nobody at others`],
+    loopback: [`volume ${name} is open at loopback portals only, to root and the brick's user`],
     nobody: [`nobody may use volume ${name}`],
     named: [],
   };
