@@ -1,4 +1,5 @@
-import type { StatsFs } from "node:fs";
+/** The part of statfs(2) that counts space. */
+type BlockCounts = Readonly<Record<"frsize" | "blocks" | "bavail" | "bfree", number>>;
 
 export interface FileSystemSpace {
   /** Some file systems in user space report 0. */
@@ -12,7 +13,7 @@ export interface FileSystemSpace {
  * Blocks are counted in units of `frsize` (statvfs(3)). `bsize` is the best size for a transfer,
  * which on virtiofs is 256 times as large.
  */
-export function spaceOf({ frsize, blocks, bavail, bfree }: StatsFs): FileSystemSpace {
+export function spaceOf({ frsize, blocks, bavail, bfree }: BlockCounts): FileSystemSpace {
   return {
     sizeBytes: blocks * frsize,
     freeBytes: bavail * frsize,
