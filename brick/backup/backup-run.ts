@@ -29,7 +29,7 @@ import {
 import { DeadPlaces, isClearOf, type NamedList } from "./removal-list.ts";
 import { type Repository, unlessDamagedBackup } from "./repository.ts";
 import { removeBackup, unlessDenied } from "./retention.ts";
-import { StoreError } from "./store/backup-store.ts";
+import { StoreError, unlessLocked } from "./store/backup-store.ts";
 import { storeNowMs } from "./store-time.ts";
 import { listDamaged } from "./verify.ts";
 
@@ -294,7 +294,8 @@ class BackupRun {
 
   async #save(doneLeaves: number): Promise<void> {
     const record = { ...this.#record(await this.#storeTree()), doneLeaves };
-    await this.#deps.repository.objects.put(this.#unfinished, [encodeBackup(record)]);
+    // Where the store forbids overwrites, the first checkpoint stays.
+    await unlessLocked(this.#deps.repository.objects.put(this.#unfinished, [encodeBackup(record)]));
   }
 
   // Building the leaf pages of the hash tree.

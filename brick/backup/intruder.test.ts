@@ -10,6 +10,8 @@ import { BackupScene, MemoryVolume } from "./testing/backup-scene.ts";
 
 /** Somebody with the credentials of a versioned store attacks a locked backup. */
 
+const unpruned = { usageOf: async () => null, removeReplaced: async () => {} };
+
 async function lockedBackup() {
   const scene = new BackupScene();
   const repository = await scene.create(false);
@@ -26,6 +28,7 @@ test("a backup and its lock are found beneath delete markers and unreadable vers
   const { scene, repository, name, untilMs } = await lockedBackup();
   const refuse = () => Promise.reject(new StoreError("denied", "it is archived"));
   const versions: StoreVersions = {
+    ...unpruned,
     list: (prefix) => repository.store.list(prefix),
     readersOf: async (object) => [(range) => repository.store.get(object, range), refuse],
   };
@@ -40,7 +43,11 @@ test("a backup and its lock are found beneath delete markers and unreadable vers
 test("a lock does not count as enforced if END cannot see versions", async () => {
   const { scene, repository, name, untilMs } = await lockedBackup();
   const empty = new MemoryStore(scene.clock);
-  const versions: StoreVersions = { list: () => empty.list(""), readersOf: async () => [] };
+  const versions: StoreVersions = {
+    ...unpruned,
+    list: () => empty.list(""),
+    readersOf: async () => [],
+  };
   Object.assign(repository.store, { versions });
   assert.equal(await lockBackup(repository, name, untilMs), false);
 });

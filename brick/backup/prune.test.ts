@@ -9,6 +9,7 @@ import { liveBitsOf } from "./removal-list.ts";
 import { Repository } from "./repository.ts";
 import { removeBackup } from "./retention.ts";
 import { BackupScene, MemoryVolume } from "./testing/backup-scene.ts";
+import { verifyBackups } from "./verify.ts";
 
 test("a pack is listed once it is half unused, and its freed blocks stay listed", async () => {
   const scene = new BackupScene();
@@ -81,4 +82,50 @@ test("more partly used packs than one list holds are freed by several lists", as
       assert.ok(Object.keys({ ...list!.blocks, ...list!.pages }).length <= 2);
     }
   }
+});
+
+test("a store that locks every new object takes backups, and is pruned once its locks end", async () => {
+  const scene = new BackupScene();
+  const { store } = scene;
+  const put = store.put.bind(store);
+  store.put = (name, parts) =>
+    put(name, parts).then(() => store.lock(name, scene.wallMs + 7 * 24 * 3_600_000));
+  const repository = await scene.create();
+  const volume = new MemoryVolume(1, 3 * GiB);
+  // A run saves a checkpoint after each GiB that takes it ten minutes.
+  const deps = { ...scene.deps(repository), progress: () => (scene.wallMs += 11 * 60_000) };
+  const backUp = () => {
+    for (const at of [0, GiB, 2 * GiB]) volume.writeRandom(at / grainBytes);
+    return backUpVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
+  };
+  await backUp();
+  await backUp();
+  // Records that go before their packs leave those unused while they are locked.
+  for (const name of store.objects.keys()) {
+    if (/^(backups|unfinished)/.test(name)) store.objects.delete(name);
+  }
+  await scene.prunes(repository, 3);
+  assert.equal((await repository.namesIn("blocks/")).length, 6);
+  await scene.prunes(repository, 4);
+  assert.deepEqual(await repository.namesIn("blocks/"), []);
+});
+
+test("a deleted backup that returns after a prune does not make others count as damaged", async () => {
+  const scene = new BackupScene();
+  const repository = await scene.create();
+  const [deps, volume] = [scene.deps(repository), new MemoryVolume(1)];
+  const backUp = (grains: readonly number[]) => {
+    for (const grain of grains) volume.writeRandom(grain);
+    return backUpVolume(deps, scene.about(volume), volume.snapshot().since(null), null);
+  };
+  const { name } = await backUp([0, 1, 2, 3]);
+  await backUp([0, 1, 2]);
+  const before = new Map(scene.store.objects);
+  await removeBackup(repository, name);
+  await pruneNow({ repository, random: scene.random });
+  for (const [stored, object] of before) {
+    if (!stored.startsWith("blocks/")) scene.store.objects.set(stored, object);
+  }
+  const reopened = await Repository.open(scene.store, scene.seal);
+  assert.deepEqual((await verifyBackups(reopened, 1, 0, scene.random)).damaged, [name]);
 });

@@ -18,8 +18,8 @@ import {
 } from "./removal-list.ts";
 import { type Repository, unlessDamagedBackup } from "./repository.ts";
 import { removeBackup, unlessDenied } from "./retention.ts";
-import { StoreError } from "./store/backup-store.ts";
-import { storeNowOrEarlierMs } from "./store-time.ts";
+import { StoreError, unlessLocked } from "./store/backup-store.ts";
+import { readingStart, storeNowOrEarlierMs } from "./store-time.ts";
 import { findUsage, type UsedPlaces } from "./used-places.ts";
 
 /**
@@ -32,6 +32,9 @@ import { findUsage, type UsedPlaces } from "./used-places.ts";
  * A backup run reads all lists right before it publishes, and uploads again any of its blocks that
  * are listed. A backup published before it could see a list is visible by the time of step 2. A
  * crash at any point costs only repeated work. All times come from the store's own clock.
+ *
+ * In a versioned store, a replaced object keeps its space, so a prune also deletes old versions.
+ * Whatever the store has locked is left for a later prune.
  *
  * `pruneNow` skips the waiting, for a repository that is full and that nobody else writes to.
  */
@@ -70,7 +73,7 @@ export interface Pruned {
  */
 export async function pruneNow(deps: PruneDeps): Promise<Pruned> {
   const { repository } = deps;
-  await repository.objects.remove(await repository.namesIn(unfinishedFolder));
+  await unlessLocked(repository.objects.remove(await repository.namesIn(unfinishedFolder)));
   const usage = await findUsage(repository);
   let freedBytes = 0;
   for (const folder of folders) {
@@ -81,6 +84,7 @@ export async function pruneNow(deps: PruneDeps): Promise<Pruned> {
       freedBytes += bytes;
     });
   }
+  freedBytes += await freeOldVersions(repository);
   try {
     for await (const { removal } of listUnused(deps, usage, [], Number.POSITIVE_INFINITY)) {
       freedBytes += await carryOut(repository, removal, usage);
@@ -95,7 +99,8 @@ export async function pruneNow(deps: PruneDeps): Promise<Pruned> {
 export async function prune(deps: PruneDeps): Promise<Pruned> {
   const { repository } = deps;
   const nowMs = await storeNowOrEarlierMs(repository.objects);
-  await dropAbandoned(repository, nowMs);
+  await dropOld(repository, unfinishedFolder, nowMs - unfinishedMsMax);
+  await dropOld(repository, readingStart, nowMs - graceMs);
   const found = await repository.removalLists();
   const lists = found.flatMap(({ name, list }) => (list === null ? [] : [{ name, list }]));
   const listedMs = new Map<string, number>();
@@ -109,7 +114,9 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
   const due = lists.filter((list) => !isDone(list) && ageMs(list) >= waitMs);
   const usage = await findUsage(repository);
   for (const name of usage.spare) await unlessDenied(removeBackup(repository, name));
-  let freedBytes = 0;
+  const done = lists.filter((list) => isDone(list) && ageMs(list) >= waitMs);
+  let freedBytes = await freeLeftovers(repository, done, usage);
+  freedBytes += await freeOldVersions(repository);
   for (const list of due) freedBytes += await carryOut(repository, list, usage);
   const running = await unfinishedRuns(repository);
   // Keep a removal list until every unfinished backup has checked its blocks against it.
@@ -121,10 +128,12 @@ export async function prune(deps: PruneDeps): Promise<Pruned> {
   for await (const { bytes } of listUnused(deps, usage, others, nowMs - graceMs))
     laterBytes += bytes;
   // Expired removal lists can go only now that the new lists have taken over their pack files.
-  for (const list of old) await repository.objects.remove([list.name, freedName(list)]);
+  for (const list of old) {
+    await unlessLocked(repository.objects.remove([list.name, freedName(list)]));
+  }
   // The new lists also replace the damaged lists.
   const damaged = found.filter(({ list }) => list === null).map(({ name }) => name);
-  await repository.objects.remove(damaged);
+  await unlessLocked(repository.objects.remove(damaged));
   return { freedBytes, laterBytes };
 }
 
@@ -142,12 +151,31 @@ async function unfinishedRuns(repository: Repository): Promise<(BackupRecord | n
   return runs;
 }
 
-async function dropAbandoned(repository: Repository, nowMs: number): Promise<void> {
-  const abandoned = new Set<string>();
-  for await (const { name, storedMs } of repository.objects.list(unfinishedFolder)) {
-    if (nowMs - storedMs >= unfinishedMsMax) abandoned.add(name);
+async function dropOld({ objects }: Repository, prefix: string, storedByMs: number): Promise<void> {
+  const old = new Set<string>();
+  for await (const { name, storedMs } of objects.list(prefix)) {
+    if (storedMs <= storedByMs) old.add(name);
   }
-  await repository.objects.remove([...abandoned]);
+  if (old.size > 0) await unlessLocked(objects.remove([...old]));
+}
+
+/** The sizes of the packs that were stored by `storedByMs`, with unused ones that are hidden. */
+async function storedPacks(
+  { objects }: Repository,
+  folder: PackFolder,
+  used: UsedPlaces,
+  storedByMs: number,
+): Promise<Map<string, number>> {
+  // A hostile store may repeat a name without end.
+  const packs = new Map<string, number>();
+  for await (const { name, sizeBytes, storedMs } of objects.listVersions(`${folder}/`)) {
+    const pack = name.slice(folder.length + 1);
+    if (storedMs <= storedByMs && !used[folder].has(pack)) packs.set(pack, sizeBytes);
+  }
+  for await (const { name, sizeBytes, storedMs } of objects.list(`${folder}/`)) {
+    if (storedMs <= storedByMs) packs.set(name.slice(folder.length + 1), sizeBytes);
+  }
+  return packs;
 }
 
 // Step 1: list the unused locations.
@@ -164,11 +192,7 @@ async function* listUnused(
 ): AsyncIterable<{ removal: NamedList; bytes: number }> {
   const found: { folder: PackFolder; pack: string; kept: string; bytes: number }[] = [];
   for (const folder of folders) {
-    // A hostile store may repeat a name without end.
-    const packs = new Map<string, number>();
-    for await (const { name, sizeBytes, storedMs } of repository.objects.list(`${folder}/`)) {
-      if (storedMs <= storedByMs) packs.set(name.slice(folder.length + 1), sizeBytes);
-    }
+    const packs = await storedPacks(repository, folder, used, storedByMs);
     await inParallel([...packs], async ([pack, sizeBytes]) => {
       const live = used[folder].get(pack) ?? noSlots;
       const isListed = (bits: Buffer) =>
@@ -245,19 +269,64 @@ async function carryOut(
       freedBytes += bytes;
     });
   }
-  await repository.objects.put(freedName(removal), [Buffer.from("carried out\n")]);
+  await unlessLocked(repository.objects.put(freedName(removal), [Buffer.from("carried out\n")]));
   return freedBytes;
 }
 
-/** Deletes an object. Returns false if it is locked, in which case a later prune retries. */
-async function isRemoved(repository: Repository, name: string): Promise<boolean> {
-  try {
-    await repository.objects.remove([name]);
-    return true;
-  } catch (error) {
-    if (error instanceof StoreError && error.fault === "locked") return false;
-    throw error;
+/** Deletes the unused packs that outlasted their lists, because they were locked or only hidden. */
+async function freeLeftovers(
+  repository: Repository,
+  done: readonly NamedList[],
+  { used }: { used: UsedPlaces },
+): Promise<number> {
+  let freedBytes = 0;
+  for (const folder of done.length > 0 ? folders : []) {
+    const isLeft = (pack: string) =>
+      !used[folder].has(pack) && done.some(({ list }) => isCovered(list[folder][pack], noSlots));
+    const packs = await storedPacks(repository, folder, used, Number.POSITIVE_INFINITY);
+    await inParallel([...packs.keys()].filter(isLeft), async (pack) => {
+      const bytes = await freePack(repository, folder, pack, noSlots);
+      freedBytes += bytes;
+    });
   }
+  return freedBytes;
+}
+
+/** Deletes the versions that checkpoints, readings of the clock and cut-off compactions leave. */
+async function freeOldVersions(repository: Repository): Promise<number> {
+  const { objects } = repository;
+  const replaced = new Set<string>();
+  let previous = "";
+  for await (const { name } of objects.listVersions("")) {
+    if (name === previous) replaced.add(name);
+    previous = name;
+  }
+  let freedBytes = 0;
+  await inParallel([...replaced], async (name) => {
+    const bytes = await freedBy(repository, name, async () => {
+      await objects.removeReplaced(name);
+      return 0;
+    });
+    freedBytes += bytes;
+  });
+  return freedBytes;
+}
+
+/**
+ * Changes an object unless it is locked. `change` returns the bytes that it frees in a store
+ * without versions. In other stores they are measured.
+ */
+async function freedBy(
+  { objects }: Repository,
+  name: string,
+  change: (isMeasured: boolean) => Promise<number>,
+): Promise<number> {
+  const before = await objects.usageOf(name);
+  // A versioned store would accept a compacted pack, and keep the locked one as well.
+  if (before?.isLocked) return 0;
+  const bytes = await unlessLocked(change(before !== null));
+  if (before === null) return bytes ?? 0;
+  return Math.max(0, before.sizeBytes - (await objects.usageOf(name))!.sizeBytes);
 }
 
 /**
@@ -271,12 +340,26 @@ async function freePack(
   live: Buffer,
 ): Promise<number> {
   assert(live.length === noSlots.length, "each slot of a pack is known as used or unused");
+  const { objects } = repository;
   const name = `${folder}/${pack}`;
   if (live.equals(noSlots)) {
-    const size = await unlessDamaged(repository.objects.get(name, { lastBytes: 1 }));
-    return (await isRemoved(repository, name)) ? (size?.sizeBytes ?? 0) : 0;
+    return freedBy(repository, name, async (isMeasured) => {
+      const found = isMeasured ? null : await unlessDamaged(objects.get(name, { lastBytes: 1 }));
+      await objects.remove([name]);
+      return found?.sizeBytes ?? 0;
+    });
   }
-  if (repository.objects.isInFragments) return 0;
+  if (objects.isInFragments) return 0;
+  return freedBy(repository, name, () => compactPack(repository, folder, pack, live));
+}
+
+async function compactPack(
+  repository: Repository,
+  folder: PackFolder,
+  pack: string,
+  live: Buffer,
+): Promise<number> {
+  const name = `${folder}/${pack}`;
   // Read data and seek table together: another prune may have just rewritten the pack.
   const whole = await repository[folder].whole(pack);
   if (whole === null) return 0;
@@ -293,11 +376,7 @@ async function freePack(
   });
   // Do not rewrite a pack that contains a damaged live block.
   if (kept.some((frame) => decompressed(frame.bytes, plainBytes) === null)) return 0;
-  try {
-    await repository.objects.put(name, packOf(kept));
-  } catch (error) {
-    if (error instanceof StoreError && error.fault === "locked") return 0;
-    throw error;
-  }
+  await repository.objects.put(name, packOf(kept));
+  await repository.objects.removeReplaced(name);
   return dead;
 }

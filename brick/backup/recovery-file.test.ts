@@ -33,7 +33,9 @@ const servers = {
 };
 
 test("a recovery file round-trips, even with CRLF line endings and indentation added", () => {
-  for (const access of [folder, bucket, servers]) {
+  const temporary = { ...bucket, secretAccessKey: "x/y+z=\nFw/o==" };
+  assert.match(recoveryFileText("offsite", temporary, ""), /^Session token: +Fw\/o==$/m);
+  for (const access of [folder, bucket, temporary, servers]) {
     const recoveryFile = recoveryFileText("offsite", access, scriptHash);
     assert.deepEqual(parseRecoveryFile(recoveryFile), access);
     assert.deepEqual(parseRecoveryFile(recoveryFile.replaceAll("\n", "\r\n  ")), access);

@@ -20,15 +20,21 @@ const lines = {
 /** A recovery file for backup servers has one such line per server, instead of an S3 secret key. */
 const accessTokenLine = "Access token";
 
+const sessionTokenLine = "Session token";
+
 const fields = Object.keys(lines) as Field[];
 const width = Math.max(...fields.map((field) => lines[field].length)) + 3;
 
 function factLines(access: RepositoryAccess): string[] {
   const isServers = access.address.startsWith("servers:");
   return fields.flatMap((field) => {
-    const label = isServers && field === "secretAccessKey" ? accessTokenLine : lines[field];
+    const labelAt = (at: number) => {
+      if (field !== "secretAccessKey") return lines[field];
+      if (isServers) return accessTokenLine;
+      return at === 0 ? lines[field] : sessionTokenLine;
+    };
     const values = access[field].split("\n").filter((value) => value !== "");
-    return values.map((value) => `${`${label}:`.padEnd(width)}${value}`);
+    return values.map((value, at) => `${`${labelAt(at)}:`.padEnd(width)}${value}`);
   });
 }
 
@@ -81,12 +87,13 @@ export function parseRecoveryFile(text: string): RepositoryAccess | null {
   };
   const address = valueAfter(lines.address);
   if (address === "") return null;
+  const secret = `${valueAfter(lines.secretAccessKey)}\n${valueAfter(sessionTokenLine)}`.trim();
   return {
     address,
     endpoint: valueAfter(lines.endpoint),
     region: valueAfter(lines.region),
     accessKeyId: valueAfter(lines.accessKeyId),
-    secretAccessKey: valueAfter(lines.secretAccessKey) || valueAfter(accessTokenLine),
+    secretAccessKey: secret || valueAfter(accessTokenLine),
     ca: valueAfter(lines.ca),
     identity: valueAfter(lines.identity).toUpperCase(),
     // Reading handles both kinds of objects.

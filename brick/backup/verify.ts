@@ -1,3 +1,4 @@
+import { isZero } from "../is-zero.ts";
 import type { ListedBackup } from "./backup-record.ts";
 import { blockHash } from "./digest.ts";
 import { decodePlace, type Entry } from "./page.ts";
@@ -36,6 +37,8 @@ export async function verifyBackups(
   const listed = await listedPlaces(repository);
   const used = new UsedPlaces();
   const bad = new Set<string>();
+  /** A prune replaces unused blocks with zeros, which does not harm the rest of their pack. */
+  const pruned = new UsedPlaces();
   let readBytes = 0;
   const compare = async (blocks: readonly Entry[]) => {
     const chosen = blocks.filter(({ place }) => {
@@ -49,7 +52,9 @@ export async function verifyBackups(
         readBytes += block?.length ?? 0;
         const { hash, place } = some[index]!;
         const isSound = block !== null && blockHash(block).equals(hash);
-        if (!isSound) bad.add(`blocks/${decodePlace(place).pack}`);
+        if (isSound) continue;
+        if (block !== null && isZero(block)) pruned.add("blocks", place);
+        else bad.add(`blocks/${decodePlace(place).pack}`);
       }
     }
   };
@@ -66,18 +71,20 @@ export async function verifyBackups(
     const checked = backups.filter(({ name }) => !deleted.has(name));
     return { readBytes, damaged: [...damaged], checked };
   };
-  if (bad.size === 0) return result();
+  if (bad.size + pruned.blocks.size === 0) return result();
+  const packs = [...bad, ...Array.from(pruned.blocks.keys(), (pack) => `blocks/${pack}`)];
   // The result also counts if the store is full or read-only, and takes no removal list.
-  await listDamaged(repository, bad, random).catch((error: unknown) => {
+  await listDamaged(repository, packs, random).catch((error: unknown) => {
     if (!isRefusal(error)) throw error;
   });
   for (const { name } of backups.filter(({ name }) => !damaged.has(name) && !deleted.has(name))) {
     const own = new UsedPlaces();
     const outcome = await outcomeOf(repository, name, own, async () => {});
     // Report every backup that uses a damaged pack, even if it may not need the damaged block.
-    const isBad = (pack: string) => bad.has(`blocks/${pack}`);
+    const isBad = ([pack, slots]: [string, Buffer]) =>
+      bad.has(`blocks/${pack}`) || pruned.blocks.get(pack)?.some((bits, at) => bits & slots[at]!);
     if (outcome === "deleted") deleted.add(name);
-    else if (outcome !== "read" || [...own.blocks.keys()].some(isBad)) damaged.add(name);
+    else if (outcome !== "read" || [...own.blocks].some(isBad)) damaged.add(name);
   }
   return result();
 }

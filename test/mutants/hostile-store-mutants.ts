@@ -4,7 +4,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 export const hostileStoreMutants: readonly Mutant[] = [
   {
     name: "a lock protects only an object's current version",
-    file: "brick/backup/store/s3-store.ts",
+    file: "brick/backup/store/s3-versions.ts",
     text: "versions.length > 0 ? versions : ",
     instead: "",
     caughtBy: ["brick/backup/store/s3-store.test.ts"],
@@ -12,12 +12,21 @@ export const hostileStoreMutants: readonly Mutant[] = [
   },
   {
     name: "one denied request hides a bucket's versions for good",
-    file: "brick/backup/store/s3-store.ts",
+    file: "brick/backup/store/s3-versions.ts",
     text: 'codeOfReply(reply) === "AccessDenied"',
     instead: "false",
     caughtBy: ["brick/backup/store/s3-store.test.ts"],
     scenario: "versions are found as soon as a key that was denied may read them",
   },
+  ...inFile("test/real/versioned-buckets.test.ts", [
+    {
+      name: "old versions are deleted beneath one that END did not write",
+      file: "brick/backup/store/sealed-store.ts",
+      text: 'return found !== null && found !== "damaged";',
+      instead: "return found !== null;",
+      scenario: "a prune deletes old versions, but not those beneath one that END did not write",
+    },
+  ]),
   ...inFile("brick/backup/store/sealed-store.test.ts", [
     {
       name: "only the oldest version of a hidden object is tried",

@@ -6,6 +6,7 @@ import { examineStore, realTime } from "../../brick/backup/store/testing/store-s
 import {
   type RunningStore,
   startGarage,
+  startMinio,
   startSeaweed,
   storeKey,
   untilDone,
@@ -52,6 +53,10 @@ type Buckets = Readonly<
 >;
 
 examineReal("SeaweedFS", startSeaweed, {
+  plain: { locks: "unsupported", make: {} },
+  locked: { locks: "hides", make: { "x-amz-bucket-object-lock-enabled": "true" } },
+});
+examineReal("MinIO", startMinio, {
   plain: { locks: "unsupported", make: {} },
   locked: { locks: "hides", make: { "x-amz-bucket-object-lock-enabled": "true" } },
 });

@@ -86,7 +86,7 @@ const longUnitTests = [
 /** Scenarios of the simulator that take only seconds. */
 const quickScenarios = ["test/sim/rules/{acknowledge,attachment,lease,log,recovery}.test.ts"];
 
-const objectStores = { seaweedfs: "4.18", garage: "2.2.0" };
+const objectStores = { seaweedfs: "4.18", garage: "2.2.0", "minio-server": "2025.01.20.14.49.07" };
 
 const gateTiers: readonly Tier[] = [
   {

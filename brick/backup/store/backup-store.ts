@@ -61,6 +61,20 @@ export interface StoreVersions {
   list(prefix: string): AsyncIterable<StoredObject>;
   /** The oldest come first. They include every version that `lock` has protected. */
   readersOf(name: string): Promise<ReadObject[]>;
+  /** Null if the store keeps no versions. Rejects as "denied" if it does, and hides them. */
+  usageOf(name: string): Promise<VersionUsage | null>;
+  /**
+   * Deletes the versions that the current one has replaced, if `isSound` accepts that one. Rejects
+   * as `remove` does.
+   */
+  removeReplaced(name: string, isSound: (read: ReadObject) => Promise<boolean>): Promise<void>;
+}
+
+export interface VersionUsage {
+  /** The size of all versions of the object. */
+  readonly sizeBytes: number;
+  /** Whether its oldest version is known to be locked. */
+  readonly isLocked: boolean;
 }
 
 /** Anybody can hide a locked version, so its lock is of no use unless END may read versions. */
@@ -131,6 +145,20 @@ export class StoreError extends Error {
 /** Whether the store has answered with an error, so that a retry would not help. */
 export function isRefusal(error: unknown): error is StoreError {
   return error instanceof StoreError && error.fault !== "unreachable";
+}
+
+export function isLocked(error: unknown): error is StoreError {
+  return error instanceof StoreError && error.fault === "locked";
+}
+
+/** Awaits a change that can be left for later. Returns null if a lock has prevented it. */
+export async function unlessLocked<Value>(change: Promise<Value>): Promise<Value | null> {
+  try {
+    return await change;
+  } catch (error) {
+    if (isLocked(error)) return null;
+    throw error;
+  }
 }
 
 /** An authentic object has a format version that this build does not know. */

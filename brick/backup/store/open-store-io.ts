@@ -61,7 +61,7 @@ function openBackupServer(accessToken: AccessToken): ServerLink {
     endpoint: `https://${address}`,
     region: "server",
   });
-  const agent = new PinnedAgent(fingerprint);
+  const agent = new PinnedAgent(place.origin, fingerprint);
   const client = new S3Client(place, accessToken, { agent, attemptsMax: serverAttemptsMax });
   const about = { name: `${name} at ${address}`, sizeBytes };
   return new ServerLink(accessKeyId, about, new S3Store(client), realClock);

@@ -2,6 +2,7 @@ import { Agent, type RequestOptions } from "node:https";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { StoreError } from "./backup-store.ts";
+import { proxyEnvFor } from "./proxy-io.ts";
 
 /**
  * An HTTPS agent with certificate pinning: it accepts exactly one certificate, whatever its issuer
@@ -13,10 +14,10 @@ export class PinnedAgent extends Agent {
   readonly #connectMsMax: number;
 
   /** `fingerprint`: SHA-256, 64 hex digits. */
-  constructor(fingerprint: string, connectMsMax = 5000) {
+  constructor(origin: string, fingerprint: string, connectMsMax = 5000) {
     // A resumed TLS session would show no certificate.
     const tls = { rejectUnauthorized: false, maxCachedSessions: 0 };
-    super({ keepAlive: true, proxyEnv: process.env, ...tls });
+    super({ keepAlive: true, proxyEnv: proxyEnvFor(origin), ...tls });
     this.#fingerprint = fingerprint;
     this.#connectMsMax = connectMsMax;
   }

@@ -7,7 +7,10 @@ export interface RepositoryAccess {
   readonly region: string;
   /** The S3 access key id. Empty if the repository is a folder. */
   readonly accessKeyId: string;
-  /** The S3 secret key or, for backup servers, their access tokens (see `parseServerGroup`). */
+  /**
+   * The S3 secret key, with a second line for the session token of a temporary key. For backup
+   * servers, it has their access tokens (see `parseServerGroup`).
+   */
   readonly secretAccessKey: string;
   /** For S3: certificates, as PEM, that are trusted besides the system's. Usually empty. */
   readonly ca: string;

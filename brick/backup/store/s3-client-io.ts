@@ -7,6 +7,7 @@ import { AwsV4Signer } from "aws4fetch";
 import { joined, totalBytes } from "../../memory/parts.ts";
 import { backoffMs } from "../../platform/pause.ts";
 import { DamagedObjectError, objectBytesMax, StoreError } from "./backup-store.ts";
+import { proxyEnvFor } from "./proxy-io.ts";
 import type { S3Place } from "./s3-address.ts";
 import {
   codeOfReply,
@@ -32,6 +33,7 @@ const pauseMsMax = 10_000;
 
 export interface S3Credentials {
   readonly accessKeyId: string;
+  /** A temporary key has its session token on a second line. */
   readonly secretAccessKey: string;
 }
 
@@ -74,10 +76,16 @@ export class S3Client {
     for (let attempt = 1; ; attempt += 1) {
       const outcome = await this.#try(asked);
       if ("reply" in outcome) return outcome.reply;
-      if (!outcome.mayPass || attempt >= this.#attemptsMax) throw outcome.fault;
-      // Exponential backoff with jitter, so that bricks do not all retry at once.
-      await pause(backoffMs(attempt, firstPauseMs, pauseMsMax) * (0.5 + Math.random()));
+      if (!outcome.mayPass || !(await this.pauseAfter(attempt))) throw outcome.fault;
     }
+  }
+
+  /** Waits until a failed attempt may be repeated. Returns false at once if it was the last. */
+  async pauseAfter(attempt: number): Promise<boolean> {
+    if (attempt >= this.#attemptsMax) return false;
+    // Exponential backoff with jitter, so that bricks do not all retry at once.
+    await pause(backoffMs(attempt, firstPauseMs, pauseMsMax) * (0.5 + Math.random()));
+    return true;
   }
 
   close(): void {
@@ -106,9 +114,12 @@ export class S3Client {
     for (const [name, value] of Object.entries(query ?? {})) url.searchParams.set(name, value);
     const sizeBytes = totalBytes(body);
     const sends = method === "PUT" || method === "POST";
+    const [secretAccessKey = "", sessionToken = ""] =
+      this.#credentials.secretAccessKey.split(/\r?\n/);
     const signed = await new AwsV4Signer({
       accessKeyId: this.#credentials.accessKeyId,
-      secretAccessKey: this.#credentials.secretAccessKey,
+      secretAccessKey,
+      ...(sessionToken && { sessionToken }),
       method,
       url: url.href,
       // Stores with Object Lock require Content-MD5, and all others verify it.
@@ -178,10 +189,11 @@ function md5Of(parts: readonly Buffer[]): string {
 
 /** An agent that follows this machine's settings: its CAs, and HTTPS_PROXY and NO_PROXY. */
 function agentFor(origin: string, ca: string): HttpAgent {
-  const options = { keepAlive: true, maxSockets: connectionsMax, timeout: 60_000 };
-  if (!origin.startsWith("https:")) return new HttpAgent({ ...options, proxyEnv: process.env });
+  const proxyEnv = proxyEnvFor(origin);
+  const options = { keepAlive: true, maxSockets: connectionsMax, timeout: 60_000, proxyEnv };
+  if (!origin.startsWith("https:")) return new HttpAgent(options);
   const trusted = [...getCACertificates("default"), ...getCACertificates("system")];
   // One context for all connections, since parsing the certificates takes a tenth of a second.
   const secureContext = createSecureContext({ ca: ca === "" ? trusted : [...trusted, ca] });
-  return new HttpsAgent({ ...options, proxyEnv: process.env, secureContext });
+  return new HttpsAgent({ ...options, secureContext });
 }

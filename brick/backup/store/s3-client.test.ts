@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { selfSignedCertificate } from "../../../control/api/self-signed.ts";
+import { proxyEnvFor } from "./proxy-io.ts";
 import { s3Place } from "./s3-address.ts";
 import { S3Client } from "./s3-client-io.ts";
 import { faultOfReply } from "./s3-faults.ts";
@@ -73,10 +74,37 @@ test("a store with a private CA is reached through HTTPS_PROXY, with the bucket 
   await assert.rejects(get(""), /give the CA as --ca-file/);
   assert.equal(String((await get(cert)).body), "backup.store.invalid/s3/end/clock");
 
+  env.HTTPS_PROXY = proxy.url.replace("http://", "");
+  assert.equal((await get(cert)).status, 200);
+
   env.HTTPS_PROXY = proxy.url.replace("proxy-password", "mistyped");
   await assert.rejects(
     get(cert),
     ({ message }) => /407/.test(message) && !/mistyped/.test(message),
+  );
+});
+
+test("NO_PROXY takes CIDR ranges and domains, as curl does", async (t) => {
+  const { cert, port } = await startStore(t, "127.0.0.1");
+  const proxy = await startProxy(t, port);
+  const env = { https_proxy: proxy.url.replace("proxy-password", "mistyped"), NO_PROXY: "" };
+  t.mock.property(process, "env", env);
+  const place = s3Place({ address: "s3://b", endpoint: `https://127.0.0.1:${port}`, region: "" });
+  const get = (exceptions: string) => {
+    env.NO_PROXY = exceptions;
+    const key = { accessKeyId: "a", secretAccessKey: "b" };
+    const client = new S3Client(place, key, { ca: cert, attemptsMax: 1 });
+    return client.call({ method: "GET", key: "clock" }).finally(() => client.close());
+  };
+  await assert.rejects(get("10.0.0.0/8,127.0.0.0/99,::/0"), /407/);
+  for (const exceptions of ["a.invalid 127.0.0.0/8", `127.0.0.1:${port}`, "*"])
+    await get(exceptions);
+
+  env.NO_PROXY = "Store.invalid, fd00::/8,";
+  const hosts = ["store.invalid", "a.store.invalid", "[fd00::1]", "restore.invalid", "[fe00::1]"];
+  assert.deepEqual(
+    hosts.filter((host) => proxyEnvFor(`https://${host}`).https_proxy),
+    ["restore.invalid", "[fe00::1]"],
   );
 });
 

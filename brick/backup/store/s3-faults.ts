@@ -43,6 +43,15 @@ const full: Row = [
       : `the bucket ${bucket} is full: raise its quota`;
   },
 ];
+const locked: Row = ["locked", () => "the object is locked"];
+const expiredKey: Row = [
+  "denied",
+  () => "the temporary access key has expired, or its session token is wrong: give a new key",
+];
+const ownTrouble: Row = [
+  "unreachable",
+  ({ origin }) => `${origin} has trouble of its own, try again later`,
+];
 const lacksThat: Row = ["unsupported", ({ origin }) => `${origin} cannot do this`];
 
 /** Maps the error codes of Amazon S3 and of compatible stores to a fault and advice. */
@@ -54,6 +63,9 @@ const codes: Readonly<Record<string, Row>> = {
     "denied",
     ({ bucket }) => `the access key may not do this in the bucket ${bucket}: allow it there`,
   ],
+  ExpiredToken: expiredKey,
+  InvalidToken: expiredKey,
+  InvalidTokenId: expiredKey,
   RequestTimeTooSkewed: clockSkew,
   RequestExpired: clockSkew,
   NoSuchBucket: [
@@ -67,7 +79,15 @@ const codes: Readonly<Record<string, Row>> = {
   InsufficientStorage: full,
   XMinioStorageFull: full,
   XMinioAdminBucketQuotaExceeded: full,
-  ObjectLocked: ["locked", () => "the object is locked"],
+  ObjectLocked: locked,
+  ObjectLockedByBucketPolicy: [
+    "locked",
+    ({ bucket }) => `a lock rule of the bucket ${bucket} forbids deleting or replacing the object`,
+  ],
+  InternalError: ownTrouble,
+  ServiceUnavailable: ownTrouble,
+  SlowDown: ownTrouble,
+  RequestTimeout: ownTrouble,
   NotImplemented: lacksThat,
   MethodNotAllowed: lacksThat,
 };
@@ -80,7 +100,7 @@ export function codeOfReply({ body }: S3Reply): string {
 /** Whether the failure is transient, so that a retry may succeed. */
 export function mayPass(reply: S3Reply): boolean {
   return (
-    [429, 500, 502, 503, 504].includes(reply.status) || codeOfReply(reply) === "RequestTimeout"
+    [429, 500, 502, 503, 504].includes(reply.status) || codes[codeOfReply(reply)] === ownTrouble
   );
 }
 
@@ -99,14 +119,14 @@ export function faultOfReply(target: S3Target, reply: S3Reply): StoreError {
 function rowOf(status: number, code: string, message: string): Row {
   // Some stores report an exceeded quota as a denial, and mention it only in the message.
   if (/quota|cap exceeded|storage full/i.test(message) || status === 507) return full;
+  // MinIO and Amazon name a retention or a legal hold only in the message.
+  if (/WORM protected|protected by object lock/i.test(message)) return locked;
   if (Object.hasOwn(codes, code)) return codes[code]!;
   // The reply to HEAD has no body, and so no code.
   if (status === 401 || status === 403) return codes.AccessDenied!;
   if (status === 301) return otherRegion;
   if (status === 501 || status === 405) return lacksThat;
-  if (status >= 500 || status === 429) {
-    return ["unreachable", ({ origin }) => `${origin} has trouble of its own, try again later`];
-  }
+  if (status >= 500 || status === 429) return ownTrouble;
   return ["wrong", ({ origin }) => `${origin} refused the request: is it an S3 address?`];
 }
 

@@ -4,6 +4,7 @@ import { readdirSync } from "node:fs";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { describe, type TestContext, test } from "node:test";
 import { KiB, MiB, TiB } from "../../sizes.ts";
 import type { StoreFault } from "./backup-store.ts";
@@ -13,13 +14,19 @@ import { faultOfConnection, faultOfReply } from "./s3-faults.ts";
 import { S3Store } from "./s3-store.ts";
 import { type ServerRig, startServer } from "./testing/server-rig.ts";
 import { examineStore, namesIn, rejectsWith } from "./testing/store-suite.ts";
+import { textsOf } from "./xml-text.ts";
 
 const some = [Buffer.from("some")];
 
 /** Opens a store with a small listing page size, so that the tests exercise pagination. */
-function storeIn(origin: string, credentials: S3Credentials, address = "s3://lab2/end"): S3Store {
+function storeIn(
+  origin: string,
+  credentials: S3Credentials,
+  address = "s3://lab2/end",
+  attemptsMax = 1,
+): S3Store {
   const place = s3Place({ address, endpoint: origin, region: "" });
-  return new S3Store(new S3Client(place, credentials, { attemptsMax: 1 }), 3);
+  return new S3Store(new S3Client(place, credentials, { attemptsMax }), 3);
 }
 
 examineStore("S3", { locks: "refuses" }, async () => {
@@ -42,12 +49,17 @@ async function withServer(body: (rig: ServerRig) => Promise<void>, sizeBytes?: n
 }
 
 /** Opens a store whose server answers as the test says. */
-async function scriptedStore(t: TestContext, answer: RequestListener): Promise<S3Store> {
+async function scriptedStore(
+  t: TestContext,
+  answer: RequestListener,
+  attemptsMax = 1,
+): Promise<S3Store> {
   const server = createServer(answer);
   t.after(() => server.close().closeAllConnections());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
-  return storeIn(`http://127.0.0.1:${port}`, { accessKeyId: "a", secretAccessKey: "b" });
+  const credentials = { accessKeyId: "a", secretAccessKey: "b" };
+  return storeIn(`http://127.0.0.1:${port}`, credentials, undefined, attemptsMax);
 }
 
 const versionOfA = (id: number) =>
@@ -112,6 +124,65 @@ describe("an S3-compatible store", () => {
     assert.equal((await store.versions.readersOf("a")).length, 0);
     isDenied = false;
     assert.equal((await store.versions.readersOf("a")).length, 1);
+  });
+
+  test("a deletion that is denied after its lock has expired names the permission", async (t) => {
+    let until = "2100-01-01";
+    const store = await scriptedStore(t, ({ method, url = "" }, response) => {
+      const rule = `<Mode>COMPLIANCE</Mode><RetainUntilDate>${until}</RetainUntilDate>`;
+      if (url.includes("versioning")) response.end("<Status>Enabled</Status>");
+      else if (url.includes("versions")) response.end(versionOfA(1));
+      else if (method === "POST") response.end(`<DeleteResult>${accessDenied}</DeleteResult>`);
+      else response.end(`<Retention>${rule}</Retention>`);
+    });
+    await rejectsWith("locked", () => store.remove(["a"]));
+    until = "2020-01-01";
+    await assert.rejects(store.remove(["a"]), { fault: "denied", message: /DeleteObjectVersion/ });
+  });
+
+  test("a deletion is repeated for the keys that fail inside a reply with status 200", async (t) => {
+    const slowDown = "<Error><Key>end/b</Key><Code>SlowDown</Code></Error>";
+    let answers = ["<Error><Code>InternalError</Code></Error>", slowDown, "<DeleteResult/>"];
+    const asked: string[] = [];
+    const store = await scriptedStore(
+      t,
+      (request, response) => {
+        if (request.method !== "POST") return void response.end();
+        void text(request).then((xml) => {
+          asked.push(textsOf(xml, "Key").join());
+          response.end(answers.shift());
+        });
+      },
+      3,
+    );
+    await store.remove(["a", "b"]);
+    assert.deepEqual(asked, ["end/a,end/b", "end/a,end/b", "end/b"]);
+    answers = [slowDown, slowDown, slowDown];
+    await rejectsWith("unreachable", () => store.remove(["b"]));
+  });
+
+  test("a key that cannot list the versions of a versioned bucket hides no object", async (t) => {
+    const hidden: string[] = [];
+    const store = await scriptedStore(t, (request, response) => {
+      if (request.method === "GET") return void response.writeHead(403).end(accessDenied);
+      void text(request).then((xml) => {
+        hidden.push(...textsOf(xml, "Key"));
+        response.end("<Deleted><DeleteMarker>true</DeleteMarker></Deleted>");
+      });
+    });
+    for (const call of [() => store.remove(["a"]), () => store.versions.usageOf("a")]) {
+      await assert.rejects(call, { fault: "denied", message: /needs ListBucketVersions/ });
+    }
+    assert.deepEqual(hidden, ["end/test/versioning"]);
+  });
+
+  test("a store that gives version ids and keeps no versions needs no permission for them", async (t) => {
+    const store = await scriptedStore(t, ({ method }, response) => {
+      if (method === "GET") response.writeHead(403).end(accessDenied);
+      else response.setHeader("x-amz-version-id", "1").end();
+    });
+    await store.put("a", some);
+    await store.remove(["a"]);
   });
 
   test("a listing without an end, a huge answer and control codes in a message are stopped", async (t) => {
@@ -235,6 +306,8 @@ describe("an S3-compatible store", () => {
       faultOf(400, "AuthorizationHeaderMalformed", "<Region>eu-west-3</Region>").message,
       /set the region to eu-west-3/,
     );
+    assert.equal(faultOf(403, "ObjectLockedByBucketPolicy").fault, "locked");
+    assert.match(faultOf(400, "ExpiredToken").message, /temporary access key has expired/);
     assert.equal(faultOf(501, "NotImplemented").fault, "unsupported");
     assert.equal(faultOf(200, "").fault, "wrong");
   });

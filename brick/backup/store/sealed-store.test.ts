@@ -111,6 +111,8 @@ test("an object that a delete marker or a newer version hides is read, and repor
             (range) => originals.get(name, range),
           ]
         : [],
+    usageOf: async () => null,
+    removeReplaced: async () => {},
   };
   const sealed = new SealedStore(Object.assign(latest, { versions }), { ...seal, onDamage });
   const read = async () => (await sealed.get("blocks/a", { lastBytes: 4 }))?.bytes.toString();

@@ -10,6 +10,7 @@ import {
   type ReadObject,
   type StoredObject,
   type StoreError,
+  type VersionUsage,
 } from "./backup-store.ts";
 import { rangeWithin } from "./object-range.ts";
 import type { RepositoryAccess } from "./repository-access.ts";
@@ -81,6 +82,11 @@ export class SealedStore implements BackupStore {
     return `${name}.${macOf(this.#namesKey, name).toString("hex").slice(0, nameMacDigits)}`;
   }
 
+  /** A name that no other writer will choose. */
+  uniqueName(start: string): string {
+    return start + this.#deps.random(8).toString("hex");
+  }
+
   async put(name: string, parts: readonly Buffer[]): Promise<void> {
     const plain = Buffer.concat(parts);
     const { head, pieces } = this.#seals[0].begin(name, plain);
@@ -127,6 +133,21 @@ export class SealedStore implements BackupStore {
   /** Lists the objects of which the store keeps versions, including hidden ones. */
   async *listVersions(prefix: string): AsyncIterable<StoredObject> {
     if (this.#store.versions !== undefined) yield* this.#list(this.#store.versions, prefix);
+  }
+
+  async usageOf(name: string): Promise<VersionUsage | null> {
+    return (await this.#store.versions?.usageOf(this.storedName(name))) ?? null;
+  }
+
+  /** Deletes an object's old versions, after reading the current one and finding it authentic. */
+  async removeReplaced(name: string): Promise<void> {
+    await this.#store.versions?.removeReplaced(this.storedName(name), async (read) => {
+      const found = await this.#get(read, name).catch((error: unknown) => {
+        if (!isRefusal(error)) throw error;
+        return null;
+      });
+      return found !== null && found !== "damaged";
+    });
   }
 
   async *#list(from: Pick<BackupStore, "list">, prefix: string): AsyncIterable<StoredObject> {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../platform/prng.ts";
 import { FakeTime } from "../../platform/testing/fake-time.ts";
+import { StoreError } from "./backup-store.ts";
 import { testStore } from "./test-store.ts";
 import { clockOf } from "./testing/fake-clock.ts";
 import { MemoryServers } from "./testing/memory-servers.ts";
@@ -36,10 +37,19 @@ test("a store without locks passes, with a note that backups cannot be locked", 
 
 test("a lock fails the check if the credentials cannot read versions", async () => {
   const { failed, store } = await tryStore((store) => {
-    Object.assign(store, { versions: { readersOf: async () => [] } });
+    Object.assign(store, { versions: { readersOf: async () => [], usageOf: async () => null } });
   });
   assert.match(failed[0]!.result, /versions of a locked object .*check the credentials/);
   assert.equal(store.objects.size, 0);
+});
+
+test("a versioned store fails the check if the credentials cannot read versions", async () => {
+  const { failed } = await tryStore((store) => {
+    store.faults.canLock = false;
+    const usageOf = async () => ({ sizeBytes: 1, isLocked: false });
+    Object.assign(store, { versions: { readersOf: async () => [], usageOf } });
+  });
+  assert.match(failed[0]!.result, /needs GetObjectVersion/);
 });
 
 test("a store that cannot be written to fails once, with advice", async () => {
@@ -71,6 +81,15 @@ test("a store that ignores locks or returns wrong bytes fails the checks", async
     damaging.failed.map(({ what }) => what),
     ["read it back", "list it", "replace it"],
   );
+});
+
+test("a store that keeps a locked object is not said to have deleted it", async () => {
+  const { failed } = await tryStore((store) => {
+    const remove = store.remove.bind(store);
+    store.remove = (names) =>
+      remove(names).catch(() => Promise.reject(new StoreError("wrong", "an unknown refusal")));
+  });
+  assert.match(failed[0]!.result, /^an unknown refusal/);
 });
 
 test("every backup server is probed, even one that recently failed to answer", async () => {

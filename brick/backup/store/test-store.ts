@@ -1,7 +1,14 @@
 import { pauseFor } from "../../platform/pause.ts";
 import type { Clock } from "../../platform/platform.ts";
 import { MiB } from "../../sizes.ts";
-import { type BackupStore, canReadVersions, StoreError, type StoreFault } from "./backup-store.ts";
+import {
+  type BackupStore,
+  canReadVersions,
+  isLocked,
+  StoreError,
+  type StoreFault,
+  unlessLocked,
+} from "./backup-store.ts";
 
 /** The result of one check of `endisk repository test`. */
 export interface StoreCheck {
@@ -63,18 +70,22 @@ export async function testStore(
   });
   await check("list it", () => expectListed(store, folder, name));
   await check("replace it", async () => {
-    await store.put(name, [second]);
-    return expectBytes(store, name, second);
+    if ((await unlessLocked(store.put(name, [second]))) === null) return lockedByStore;
+    await expectBytes(store, name, second);
+    // A prune reads an object's new version before it deletes the old one.
+    if (!(await store.versions?.usageOf(name)) || (await canReadVersions(store, name))) return;
+    throw new StoreError("denied", "the bucket is versioned, so the key needs GetObjectVersion");
   });
   await check("lock an object", () => tryLock(store, clock, `${folder}/locked`));
   await check("delete it", async () => {
-    await store.remove([name]);
+    if ((await unlessLocked(store.remove([name]))) === null) return lockedByStore;
     if ((await store.get(name)) === null) return undefined;
     throw new WrongStoreError("the store still has the object after deleting it");
   });
   return checks;
 }
 
+const lockedByStore = "not yet: the store locks new objects automatically";
 const nothing = () => undefined;
 
 async function expectBytes(store: BackupStore, name: string, bytes: Buffer): Promise<undefined> {
@@ -90,6 +101,11 @@ async function expectListed(store: BackupStore, folder: string, name: string): P
   throw new WrongStoreError("the object that was just written is not in the list");
 }
 
+const reasonsAgainstLocks: Partial<Record<StoreFault, string>> = {
+  unsupported: "here",
+  denied: "with a key that lacks GetObjectRetention or PutObjectRetention",
+};
+
 /** Locks are optional, so a store without them passes. */
 async function tryLock(store: BackupStore, clock: Clock, name: string): Promise<string> {
   await store.put(name, [Buffer.from("locked")]);
@@ -97,18 +113,21 @@ async function tryLock(store: BackupStore, clock: Clock, name: string): Promise<
   try {
     await store.lock(name, untilMs);
   } catch (error) {
-    await store.remove([name]);
-    if (!(error instanceof StoreError) || error.fault !== "unsupported") throw error;
-    return `not possible, so backups cannot be locked here (${error.message})`;
+    await unlessLocked(store.remove([name]));
+    const lack = error instanceof StoreError && reasonsAgainstLocks[error.fault];
+    if (!lack) throw error;
+    return `not possible, so backups cannot be locked ${lack} (${error.message})`;
   }
-  const isRefused = await store.remove([name]).then(
-    () => false,
-    (error) => error instanceof StoreError && error.fault === "locked",
-  );
-  if (!isRefused) throw new WrongStoreError("the store deleted a locked object");
+  const refusal = await store.remove([name]).then(nothing, (error: unknown) => error);
+  if ((await store.get(name)) === null) {
+    throw new WrongStoreError("the store deleted a locked object");
+  }
+  if (!isLocked(refusal)) {
+    throw refusal ?? new WrongStoreError("the store reports deletions that it does not carry out");
+  }
   await pauseFor(clock, untilMs + lockMarginMs - clock.wallMs());
   const isReadable = await canReadVersions(store, name);
-  await store.remove([name]);
+  await unlessLocked(store.remove([name]));
   if (isReadable) return "it could not be deleted before its time";
   throw new StoreError("denied", "the versions of a locked object cannot be listed and read");
 }

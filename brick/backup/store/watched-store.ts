@@ -53,6 +53,8 @@ export class WatchedStore implements BackupStore {
           const readers = await this.watch(versions.readersOf(name));
           return readers.map((read) => (range) => this.watch(read(range)));
         },
+        usageOf: (name) => this.watch(versions.usageOf(name)),
+        removeReplaced: (name, isSound) => this.watch(versions.removeReplaced(name, isSound)),
       }
     );
   }

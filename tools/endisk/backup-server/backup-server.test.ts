@@ -118,7 +118,7 @@ test("connecting to a server that never completes the handshake times out", asyn
   const port = await freePort();
   server.listen(port, "127.0.0.1");
   await once(server, "listening");
-  const agent = new PinnedAgent("0".repeat(64), 200);
+  const agent = new PinnedAgent(`https://127.0.0.1:${port}`, "0".repeat(64), 200);
   const place = {
     origin: `https://127.0.0.1:${port}`,
     bucketPath: "/lab2",

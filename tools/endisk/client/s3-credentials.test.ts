@@ -15,6 +15,15 @@ test("S3 credentials are read from two plain lines or from an AWS credentials fi
   for (const text of texts) assert.deepEqual(credentialsIn(text), expected, text);
 });
 
+test("a session token follows the secret, also from the variables of a shell", () => {
+  const texts = [
+    "[default]\naws_access_key_id = AKIA2\naws_secret_access_key = x/y+z=\naws_session_token = Fw/o==",
+    'export AWS_ACCESS_KEY_ID=AKIA2\nexport AWS_SECRET_ACCESS_KEY="x/y+z="\nAWS_SESSION_TOKEN=Fw/o==',
+  ];
+  const temporary = { ...expected, secretAccessKey: "x/y+z=\nFw/o==" };
+  for (const text of texts) assert.deepEqual(credentialsIn(text), temporary, text);
+});
+
 test("a credentials file in any other format is rejected", () => {
   const texts = ["", "AKIA2", "AKIA2 x/y+z=", "a\nb\nc", "[default]\naws_access_key_id = AKIA2\n"];
   for (const text of texts) assert.equal(credentialsIn(text), null, text);

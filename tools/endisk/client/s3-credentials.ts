@@ -2,12 +2,14 @@
 
 export interface S3Credentials {
   readonly accessKeyId: string;
+  /** A temporary key has its session token on a second line. */
   readonly secretAccessKey: string;
 }
 
 /**
  * Accepts two lines (key id, secret), or the format of ~/.aws/credentials, from which it takes the
- * [default] profile or else the first. Returns null for any other text.
+ * [default] profile or else the first, or the same names as variables of a shell. Returns null for
+ * any other text.
  */
 export function credentialsIn(text: string): S3Credentials | null {
   const lines = text
@@ -19,11 +21,14 @@ export function credentialsIn(text: string): S3Credentials | null {
   const end = rest.findIndex((line, at) => line.startsWith("[") && at > 0);
   const part = end < 0 ? rest : rest.slice(0, end);
   const valueNamed = (name: string) =>
-    part.map((line) => /^(\w+)\s*=\s*(\S+)$/.exec(line)).find((found) => found?.[1] === name)?.[2];
+    part
+      .map((line) => /^(?:export\s+)?(\w+)\s*=\s*["']?([^\s"']+)["']?$/.exec(line))
+      .find((found) => found?.[1]?.toLowerCase() === name)?.[2];
   const accessKeyId = valueNamed("aws_access_key_id");
   const secretAccessKey = valueNamed("aws_secret_access_key");
   if (accessKeyId !== undefined && secretAccessKey !== undefined) {
-    return { accessKeyId, secretAccessKey };
+    const token = valueNamed("aws_session_token");
+    return { accessKeyId, secretAccessKey: secretAccessKey + (token ? `\n${token}` : "") };
   }
   const isPlain = lines.length === 2 && lines.every((line) => /^[^\s[\]]+$/.test(line));
   return isPlain ? { accessKeyId: lines[0]!, secretAccessKey: lines[1]! } : null;
