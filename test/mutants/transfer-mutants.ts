@@ -4,6 +4,13 @@ import { inFile, type Mutant } from "./mutant.ts";
 export const transferMutants: readonly Mutant[] = [
   ...inFile("tools/endisk/transfer/source.real.test.ts", [
     {
+      name: "transfer: QEMU's reading of an image's headers is believed",
+      file: "tools/endisk/transfer/source-io.ts",
+      text: "headerFault(format, read",
+      instead: 'headerFault("raw", read',
+      scenario: "an image that QEMU would not read whole is refused, with the cause",
+    },
+    {
       name: "transfer: a missing extent is imported as zeros",
       file: "tools/endisk/transfer/source-io.ts",
       text: "offset + length)",

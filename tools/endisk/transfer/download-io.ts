@@ -1,5 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
+import { setGlobalProxyFromEnv } from "node:http";
 import { addAbortSignal } from "node:stream";
+import { proxyEnvFor } from "../../../brick/backup/store/proxy-io.ts";
 import { isZero } from "../../../brick/is-zero.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { excerptOf, reasonOf } from "../../../brick/printable.ts";
@@ -58,7 +60,11 @@ async function bodyOf(source: string, signal: AbortSignal) {
     "accept-encoding": "identity",
     ...(url.username && { authorization: `Basic ${login.toString("base64")}` }),
   };
-  const reply = await fetch(`${shownUrl(source)}${url.search}`, { headers, signal });
+  // fetch would ask for a tunnel to port 80 as well, which most proxies refuse.
+  const restore = setGlobalProxyFromEnv(url.protocol === "https:" ? proxyEnvFor(url.origin) : {});
+  const reply = await fetch(`${shownUrl(source)}${url.search}`, { headers, signal }).finally(
+    restore,
+  );
   if (reply.status !== 200) {
     const first = await reply.body?.getReader().read();
     throw new Error(`HTTP ${reply.status} ${Buffer.from(first?.value ?? [])}`);

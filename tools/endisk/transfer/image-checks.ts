@@ -53,18 +53,18 @@ const signatures: readonly (readonly [kind: string, latin1: string, offset?: num
   ["tar or OVA", "ustar", 257],
 ];
 
+/** The kind of file that has this first and last sector, if END knows it. */
+export function kindOfFile(first: Buffer, last: Buffer): string | undefined {
+  const text = Buffer.concat([first, last]).toString("latin1");
+  return signatures.find(([, bytes, at]) => text.slice(at).startsWith(bytes))?.[0];
+}
+
 /** Why a file with this first and last sector is not taken for a raw disk, or null. */
 export function disguiseFault(first: Buffer, last: Buffer): string | null {
-  const text = Buffer.concat([first, last]).toString("latin1");
-  const [kind] = signatures.find(([, bytes, at]) => text.slice(at).startsWith(bytes)) ?? [];
+  const kind = kindOfFile(first, last);
   if (kind === undefined) return null;
   const advice = imageFormat.safeParse(kind).success ? `give --format ${kind}` : "unpack it";
   return `it is a ${kind} file, not a raw disk; ${advice}, or keep it as it is: --format raw`;
-}
-
-/** QEMU ignores the parent of such a file, and reads the parent's data as zeros. */
-export function isDifferencingVhd(first: Buffer): boolean {
-  return first.toString("latin1", 0, 8) === "conectix" && first.readUInt32BE(60) === 4;
 }
 
 /** The part of `qemu-img info --output=json` that END reads. */
@@ -78,7 +78,9 @@ export const imageInfo = z.object({
     .object({
       data: z.object({
         "data-file": z.string().optional(),
-        extents: z.array(z.object({ filename: z.string(), "virtual-size": z.number() })).optional(),
+        extents: z
+          .array(z.object({ filename: z.string(), "virtual-size": z.number(), format: z.string() }))
+          .optional(),
       }),
     })
     .optional(),

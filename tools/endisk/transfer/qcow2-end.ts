@@ -6,7 +6,7 @@ import { inflateRawSync, zstdDecompressSync } from "node:zlib";
  * clusters, of which cloud images consist. So END follows the tables itself, by QEMU's qcow2.txt.
  */
 
-type Read = (offsetBytes: number, lengthBytes: number) => Promise<Buffer>;
+export type Read = (offsetBytes: number, lengthBytes: number) => Promise<Buffer>;
 
 const tableOffsetMask = 0x00ff_ffff_ffff_fe00n;
 const compressedFlag = 0x40;

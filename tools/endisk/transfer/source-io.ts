@@ -23,14 +23,17 @@ import {
   type ImageFormat,
   type ImageInfo,
   imageFault,
+  imageFormat,
   imageInfo,
-  isDifferencingVhd,
+  kindOfFile,
 } from "./image-checks.ts";
+import { headerFault } from "./image-headers.ts";
 import { heldPath, type LocalDisk, namelessFile, openUnused } from "./local-disk-io.ts";
 import { missingQcow2End } from "./qcow2-end.ts";
 import { type Drive, imageDrive, mapDrive, nameOf, reasonIn } from "./qemu-img-io.ts";
 import { readAt } from "./raw-target-io.ts";
 import type { TransferDeps } from "./transfer-io.ts";
+import { vmdkTablesEnd } from "./vmdk.ts";
 
 /**
  * `qemu-img` takes any file for a raw disk, and reads a missing end as zeros. Comparing the copy
@@ -40,6 +43,13 @@ import type { TransferDeps } from "./transfer-io.ts";
 const checkMsMax = 3_600_000;
 /** Exit codes of `qemu-img check`: sound, sound but wasting space, and a format without checks. */
 const soundExits: readonly (number | null)[] = [0, 3, 63];
+
+/** By QEMU's name for the format of a file. A VMDK that is its own extent has the empty one. */
+const tablesEnds: Readonly<Record<string, typeof missingQcow2End>> = {
+  qcow2: missingQcow2End,
+  SPARSE: vmdkTablesEnd,
+  "": vmdkTablesEnd,
+};
 
 export interface SourceRequest {
   /** A file, a block device, a URL, or "-" for standard input. */
@@ -85,7 +95,11 @@ export async function openSource(
   else {
     const check = ["check", "-q", nameOf(drive)];
     const { exit, stderr } = await runProgram("qemu-img", check, { timeoutMs: checkMsMax });
-    if (!soundExits.includes(exit)) throw refusal(request, `it is damaged (${reasonIn(stderr)})`);
+    if (!soundExits.includes(exit)) {
+      // A qcow2 image with lazy refcounts fails the check after any crash of its guest's QEMU.
+      const repair = format === "qcow2" ? ", or repair a copy with `qemu-img check -r all`" : "";
+      throw refusal(request, `it is damaged (${reasonIn(stderr)}); copy it again${repair}`);
+    }
   }
   await using reader = await openDrive(deps, drive);
   const head = await reader.read(0, Math.min(layoutBytes, sizeBytes));
@@ -139,10 +153,15 @@ async function openFile(deps: Deps, request: SourceRequest, held: AsyncDisposabl
 
 async function identify(request: SourceRequest, main: Opened, named: ImageFormat | null) {
   const { file, path, sizeBytes } = main;
+  const read = readAt.bind(null, file);
+  const first = await read(0, sectorBytes);
+  const last = await read(Math.max(0, sizeBytes - sectorBytes), sectorBytes);
   const describe = async (name: string) => {
     const found = await runProgram("qemu-img", ["info", "--output=json", name]);
-    if (found.exit !== 0) throw refusal(request, reasonIn(found.stderr));
-    return imageInfo.parse(JSON.parse(found.stdout));
+    if (found.exit === 0) return imageInfo.parse(JSON.parse(found.stdout));
+    const likely = named ?? imageFormat.safeParse(kindOfFile(first, last)).data ?? "raw";
+    const cause = await headerFault(likely, read, sizeBytes, null);
+    throw refusal(request, cause ?? reasonIn(found.stderr));
   };
   const driver = named ?? (await describe(path)).format;
   const format = named ?? formatOfDriver(driver);
@@ -151,18 +170,15 @@ async function identify(request: SourceRequest, main: Opened, named: ImageFormat
     throw refusal(request, `its format is ${driver}; ${advice}`);
   }
   const info = await describe(nameOf(imageDrive(path, format)));
-  const first = await readAt(file, 0, sectorBytes);
-  const last = await readAt(file, Math.max(0, sizeBytes - sectorBytes), sectorBytes);
-  if (format === "vhd" && isDifferencingVhd(first)) {
-    throw refusal(request, "it has only the differences from a parent; merge it into that first");
-  }
   const isPlainFile = (at: string) => {
     const stats = fs.lstatSync(at, { throwIfNoEntry: false });
     return stats?.isFile() === true && !isForeign(stats.uid);
   };
   const isGuessedRaw = request.format === null && format === "raw";
   const fault =
-    imageFault(path, info, isPlainFile) ?? (isGuessedRaw ? disguiseFault(first, last) : null);
+    imageFault(path, info, isPlainFile) ??
+    (await headerFault(format, read, sizeBytes, info)) ??
+    (isGuessedRaw ? disguiseFault(first, last) : null);
   if (fault !== null) throw refusal(request, fault);
   return { format, info };
 }
@@ -177,12 +193,11 @@ async function mapFiles(
   const files: { name: string; diskEnd: number; sizeBytes: number; neededBytes: number }[] = [];
   for (const { filename, ...extent } of info["format-specific"]?.data.extents ?? [whole]) {
     const isMain = filename === main.path;
-    const { sizeBytes } = isMain ? main : held.use(await openUnused(filename, "read"));
+    const { file, sizeBytes } = isMain ? main : held.use(await openUnused(filename, "read"));
     const diskEnd = (files.at(-1)?.diskEnd ?? 0) + extent["virtual-size"];
-    files.push({ name: isMain ? "the file" : filename, diskEnd, sizeBytes, neededBytes: 0 });
-  }
-  if (info.format === "qcow2") {
-    files[0]!.neededBytes = await missingQcow2End(readAt.bind(null, main.file), main.sizeBytes);
+    const tablesEnd = tablesEnds[extent.format];
+    const neededBytes = (await tablesEnd?.(readAt.bind(null, file), sizeBytes)) ?? 0;
+    files.push({ name: isMain ? "the file" : filename, diskEnd, sizeBytes, neededBytes });
   }
   const dataBytes = await mapDrive(deps, drive, ({ start, length, offset, data }) => {
     // A qcow2 cluster that is marked as zeros may keep a place that is never read.

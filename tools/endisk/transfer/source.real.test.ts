@@ -94,12 +94,96 @@ test("a VHD has the size in its footer, and is refused if it needs a parent", as
     const bytes = fs.readFileSync(path);
     bytes.fill(0, 64, 68).writeUInt32BE(value, offset);
     bytes.writeInt32BE(~bytes.subarray(0, 512).reduce((sum, byte) => sum + byte), 64);
+    bytes.copy(bytes, bytes.length - 512, 0, 512);
     fs.writeFileSync(path, bytes);
   };
   patch(52, 2 * MiB);
   assert.equal((await open(path)).sizeBytes, 2 * MiB);
   patch(60, 4);
   await assert.rejects(open(path), /differences from a parent/);
+});
+
+/** Changes a file's bytes in place, or returns others. */
+type Edit = (bytes: Buffer) => unknown;
+
+const replaced = (text: string | RegExp, instead: string) => (bytes: Buffer) =>
+  Buffer.from(bytes.toString("latin1").replace(text, instead), "latin1");
+const embedded = (text: string | RegExp, instead: string) => (bytes: Buffer) =>
+  replaced(text, instead)(bytes.subarray(512, 2048)).copy(bytes, 512);
+const setting = (line: string) => ["#DDB", `#DDB\n${line}`] as const;
+const parentId = "11111111-1111-4111-8111-111111111111";
+const [flat, split] = ["-o subformat=monolithicFlat", "-o subformat=twoGbMaxExtentSparse"];
+const oneMiB = "-o block_size=1M";
+/** QEMU puts a VHDX file's block table at 2 MiB, and the values of its metadata here. */
+const vhdxValuesAt = 3 * MiB + 64 * KiB;
+
+/** What a format can say that QEMU ignores, or does not explain. */
+const unreadable: readonly (readonly [ImageFormat, options: string, Edit, refusal: RegExp])[] = [
+  ["vmdk", "", embedded(...setting(`ddb.uuid.parent="${parentId}"`)), /parent .*clonemedium/],
+  ["vmdk", "", embedded("parentCID=ffffffff", "parentCID=1234abcd"), /from a parent/],
+  ["vmdk", flat, replaced(...setting('parentfilenamehint = "a.vmdk"')), /from a parent/],
+  ["vmdk", flat, replaced(...setting('encryption.keySafe = "vmware:key"')), /is encrypted/],
+  ["vmdk", flat, replaced(/RW .*\n/, "$&RW 2048 ZERO\n$&"), /leave out .*RW 2048 ZERO/],
+  ["vmdk", flat, replaced(/RW (.*\n)/, "$&RDONLY $1"), /change RDONLY to RW/],
+  ["vmdk", flat, replaced(/RW (.*\n)/, "$&NOACCESS $1"), /leave out .*NOACCESS/],
+  ["vmdk", flat, replaced(/RW .*\n/, '$&RW 8 VMFSRDM "a.vmdk"\n'), /leave out .*VMFSRDM/],
+  ["vmdk", flat, replaced("RW ", "\nRW "), /other extents \(2097152 bytes in 2\)/],
+  ["vmdk", split, replaced("RW 2048", "RW 4096"), /states \(2097152 bytes in 1\)/],
+  ["vmdk", "", embedded(/RW .*\n/, '$&RW 8 SPARSE "b.vmdk"\n'), /states \(\d+ bytes in 2\)/],
+  ["vmdk", "", (bytes) => void bytes.fill(0, 512, 2048), /at most one extent/],
+  ["vmdk", "", () => disk, /at most one extent/],
+  ["vmdk", "", replaced("\n \r\n", "\n \n\0"), /copied as text/],
+  ["vmdk", "", (bytes) => bytes.writeUInt32LE(1e6, 56), /cut short.* 512000004/],
+  ["vmdk", "", (bytes) => bytes.writeUInt32LE(1e6, 512 * bytes.readUInt32LE(56)), /cut short/],
+  ["vhd", "", (bytes) => bytes.writeUInt32BE(4, bytes.length - 452), /parent; .*Merge-VHD/],
+  ["vhd", "", (bytes) => bytes.writeUInt32BE(4 * MiB, bytes.length - 460), /different disks/],
+  ["vhdx", oneMiB, (bytes) => bytes.writeUInt32LE(2, vhdxValuesAt + 4), /parent; .*Merge-VHD/],
+  ["vhdx", oneMiB, (bytes) => bytes.writeUInt32LE(4096, vhdxValuesAt + 32), /have 4096 bytes/],
+  ["vhdx", oneMiB, (bytes) => bytes.subarray(0, 3.5 * MiB), /cut short inside its tables/],
+  ["vdi", "", (bytes) => bytes.writeUInt32LE(4, 76), /parent; .*clonemedium/],
+  ["vdi", "", (bytes) => bytes.writeUInt32LE(1, 424), /parent; .*clonemedium/],
+  ["vdi", "", (bytes) => bytes.writeUInt32LE(512, 380), /extra bytes/],
+];
+
+async function edited(name: string, format: ImageFormat, options: string, edit: Edit) {
+  const path = await image(name, format, options);
+  const bytes = fs.readFileSync(path);
+  const other = edit(bytes);
+  fs.writeFileSync(path, Buffer.isBuffer(other) ? other : bytes);
+  return path;
+}
+
+test("an image that QEMU would not read whole is refused, with the cause", async (t) => {
+  for (const [nth, [format, options, edit, refusal]] of unreadable.entries()) {
+    await t.test(`${format}: ${refusal.source}`, async () => {
+      await assert.rejects(open(await edited(`odd${nth}`, format, options, edit)), refusal);
+    });
+  }
+});
+
+test("the VMDK files that VirtualBox, ESXi and OVF tools write are accepted", async () => {
+  const noParent = setting(`ddb.uuid.parent="${parentId.replaceAll(/\d/g, "0")}"`);
+  const sound: readonly (readonly [string, Edit])[] = [
+    ["", embedded(...noParent)],
+    ["-o subformat=streamOptimized", embedded("RW ", "RDONLY ")],
+    [flat, replaced(/FLAT (".*") 0/, "VMFS $1")],
+    [split, replaced(/\n/g, "\r\n")],
+  ];
+  for (const [nth, [options, edit]] of sound.entries()) {
+    assert.equal((await open(await edited(`sound${nth}`, "vmdk", options, edit))).sizeBytes, MiB);
+  }
+});
+
+test("a qcow2 image with stale refcounts is refused with the command that repairs it", async () => {
+  const path = await edited(
+    "stale",
+    "qcow2",
+    "",
+    (bytes) => void bytes.fill(0, 128 * KiB, 192 * KiB),
+  );
+  await assert.rejects(open(path), /repair a copy with `qemu-img check -r all`/);
+  await run("qemu-img", "check", "-r", "all", path);
+  await open(path);
 });
 
 test("an image that another process may write is refused, also for one extent", async (t) => {
@@ -139,4 +223,17 @@ test("a download is checked like a file, and its failure has the reason but no s
   );
   server.close().closeAllConnections();
   await assert.rejects(open(`https://${address}/a.raw`), /fetch failed: connect ECONNREFUSED/);
+});
+
+test("an https URL is fetched through HTTPS_PROXY", async (t) => {
+  const asked: unknown[] = [];
+  const proxy = createServer().on("connect", ({ url }, socket) => {
+    asked.push(url);
+    socket.end("HTTP/1.1 403 Forbidden\r\n\r\n");
+  });
+  t.after(() => proxy.close().closeAllConnections());
+  const address = await listening(proxy);
+  t.mock.property(process, "env", { HTTPS_PROXY: address });
+  await assert.rejects(open(`https://${address}/a.raw`), /fetch failed/);
+  assert.deepEqual(asked, [address]);
 });
