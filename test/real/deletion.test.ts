@@ -164,8 +164,10 @@ test("--dry-run shows what would go, and at a terminal the command asks about it
   assert.match(await endisk(0, ...remove, "--dry-run"), loss);
   assert.equal(JSON.parse(await endisk(0, ...remove, "--dry-run", "--json")).losses.length, 1);
   await endisk(4, "volume", "delete", "absent", "--dry-run");
-  const atTerminal = (answer: string) => {
-    const line = [endiskPath, ...remove, "--data", cluster.data].map((it) => `'${it}'`).join(" ");
+  const atTerminal = (answer: string, ...more: string[]) => {
+    const line = [endiskPath, ...remove, ...more, "--data", cluster.data]
+      .map((it) => `'${it}'`)
+      .join(" ");
     return runTool("sh", ["-c", 'echo "$0" | script -qec "$1" /dev/null', answer, line]);
   };
   const declined = await atTerminal("n");
@@ -174,5 +176,7 @@ test("--dry-run shows what would go, and at a terminal the command asks about it
   assert.deepEqual(await deletions(), recorded);
   await endisk(0, "volume", "show", "asked");
   assert.equal((await atTerminal("y")).code, 0);
+  await endisk(0, "volume", "create", "asked", "--size", "16MiB");
+  assert.equal((await atTerminal("n", "--yes")).code, 0);
   await endisk(4, "volume", "show", "asked");
 });

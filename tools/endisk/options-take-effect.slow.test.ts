@@ -324,6 +324,11 @@ function wordsFor(command: Command, { long, flags }: Option): string[] {
   return valuesFor(command, long!, placeholder).map((value) => `${long}=${value}`);
 }
 
+/** `ask` itself acts on these two, so test/real/deletion.test.ts tries them. */
+function optionsOf({ options }: Command): Option[] {
+  return options.filter(({ long }) => long !== "--dry-run" && long !== "--yes");
+}
+
 /** The command with its required arguments, and with all of them. */
 function startsOf(command: Command): string[] {
   const all = command.registeredArguments;
@@ -365,7 +370,7 @@ function* choices([first, ...rest]: string[][], count: number): Generator<string
 const optionIn = (word: string) => word.split("=")[0]!;
 
 function* linesOf(command: Command): Generator<[start: string, words: string[]]> {
-  const all = command.options.map((option) => wordsFor(command, option));
+  const all = optionsOf(command).map((option) => wordsFor(command, option));
   for (const mode of modes[nameOf(command)] ?? [""]) {
     const fixed = all.filter(([word]) => mode.split(" ").includes(optionIn(word!)));
     const free = all.filter((words) => !fixed.includes(words));
@@ -389,7 +394,7 @@ async function ignoredOptions(command: Command): Promise<string[]> {
     if (outcome.refusal === undefined) accepted.set(line, { start, words, ...outcome });
     else refusals.add(outcome.refusal);
   }
-  for (const option of command.options) {
+  for (const option of optionsOf(command)) {
     const own = wordsFor(command, option);
     const lines = [...accepted].filter(([, { words }]) => words.some((word) => own.includes(word)));
     if (lines.length === 0)

@@ -1,6 +1,6 @@
 import { useId, useState } from "preact/hooks";
 import type { Journal, Schedule } from "../../../api/resources/snapshot-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -47,7 +47,7 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
   const isOffered = windows.some(([count]) => count === hours);
   const choices = isOffered ? windows : [...windows, [hours, `${hours} hours`] as const];
   return html`<${Confirm} title=${`Retention of ${volume}`} verb="Save" isDanger=${false}
-    act=${() => api("POST /v1/volumes/{name}/retention", request)} onDone=${onDone} onClose=${onClose}>
+    act=${change("POST /v1/volumes/{name}/retention", request)} onDone=${onDone} onClose=${onClose}>
     <fieldset><legend>Snapshots on a schedule</legend>
       ${keepFields(keep, setKeep)}
       ${

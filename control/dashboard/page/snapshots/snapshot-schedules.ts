@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { Schedule } from "../../../api/resources/snapshot-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { useList, versionOf } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -46,7 +46,7 @@ function Edit({ schedule, planned, onClose }: EditProps) {
     onClose();
   };
   return html`<${Confirm} title="Schedule snapshots" verb="Save" isDanger=${false}
-    act=${() => api("POST /v1/schedules", isKept ? { selector, keep } : removal)} onDone=${onDone} onClose=${onClose}>
+    act=${change("POST /v1/schedules", isKept ? { selector, keep } : removal)} onDone=${onDone} onClose=${onClose}>
     <${SelectorFields} selector=${selector} isNew=${schedule === null}
       onChange=${(more: Selector) => setEdited({ ...edited, ...more })} />
     <fieldset><legend>Retention: how many snapshots to keep</legend>
