@@ -104,7 +104,7 @@ export const transferMutants: readonly Mutant[] = [
     {
       name: "transfer: free space is not checked",
       file: "tools/endisk/transfer/destination-io.ts",
-      text: "blocks === 0",
+      text: "space.sizeBytes === 0",
       instead: "blocks >= 0",
       scenario:
         "a destination that exists, is in use or is too small is refused, and stays as it is",

@@ -44,7 +44,10 @@ export const newRepository = z.object({
   ca: about(storeCa.default(""), "S3 only: certificates (PEM) to trust besides the system's"),
   region: about(storeRegion.default(""), "S3 only"),
   accessKeyId: about(credential, "S3 only"),
-  secretAccessKey: about(credential, "for backup servers: their access tokens, one per line"),
+  secretAccessKey: about(
+    credential,
+    "with any session token on a second line; for backup servers: their access tokens, one per line",
+  ),
   encrypt: about(z.boolean().default(true), "a repository that exists stays as it is"),
   key: about(recoveryKey.optional(), "the key in its recovery file, if it exists there already"),
   bytesPerSecondMax: about(backupRate.optional(), "a bandwidth limit for backups"),

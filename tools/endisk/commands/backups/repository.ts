@@ -60,8 +60,9 @@ The folder or prefix must be empty. For virtual-hosted buckets, write --endpoint
 https://{bucket}.s3.example.org. Bricks use HTTPS_PROXY and NO_PROXY from their environment.
 
 The credentials file has two lines, the access key ID and the secret access key, or the form of
-~/.aws/credentials. Access tokens come from \`endisk backup-server open\`, one a line. Only you may
-be able to read these files (mode 0600). Give - to read one of them from standard input.
+~/.aws/credentials, which may have a session token. Access tokens come from
+\`endisk backup-server open\`, one a line. Only you may be able to read these files (mode 0600).
+Give - to read one of them from standard input.
 
 The recovery file of an existing repository is enough: it has the address and the credentials.
 
