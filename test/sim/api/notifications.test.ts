@@ -119,7 +119,8 @@ test("a receiver that keeps failing is a problem, which the others are told of",
   await untilProblems(cluster, 1, []);
 
   const deliver = async () => `it answered HTTP 404 (there is no ${url})`;
-  await apiAt(cluster.anyNode()!, { deliver })("POST /v1/receivers/{name}/test", { name: "ops" });
+  const api = apiAt(cluster.anyNode()!, { deliver });
+  await cluster.world.complete(api("POST /v1/receivers/{name}/test", { name: "ops" }), 10_000);
   const failing = async () => {
     const { items } = await cluster.api("GET /v1/receivers");
     return items.flatMap(({ problems = [] }) => problems.map(({ what }) => what));
