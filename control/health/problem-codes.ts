@@ -87,6 +87,10 @@ export const problemTable = {
   backup_stuck: ["warning", "Volumes cannot be backed up to a repository at present."],
   backup_failed: ["warning", "The last backup of a volume to a repository failed."],
   backup_old: ["warning", "A volume's last good backup is older than twice its interval."],
+  backups_forked: [
+    "warning",
+    "A repository has later backups of this cluster that it does not know.",
+  ],
   backup_skipped: ["warning", "A schedule cannot back up encrypted volumes to its repository."],
   schedule_missing: ["warning", "Volumes lack the schedule that their labels demand."],
   backup_missing: ["info", "Some volumes have neither a recent backup nor a backup schedule."],

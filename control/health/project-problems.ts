@@ -21,7 +21,7 @@ export function projectProblems(facts: HealthInput): Finding[] {
         what: quotaText(project),
         sinceMs: notedAt(facts, "quota_threshold", subject),
         doing: quotaEffects[percent]!,
-        advice: `trim data, delete snapshots, destroy deleted volumes, or have an admin run \`endisk project set ${project.name} --quota SIZE\``,
+        advice: `trim data, delete snapshots, shorten journals with --now, destroy deleted volumes, or have an admin run \`endisk project set ${project.name} --quota SIZE\``,
       },
     ];
   });

@@ -102,7 +102,7 @@ export class ClusterClock {
   }
 }
 
-/** Of two dates in the middle the earlier one counts, unless it lies before `reachedMs`. */
+/** If two dates are in the middle, the earlier one counts, unless it lies before `reachedMs`. */
 export function medianDateMs(dates: readonly number[], reachedMs: number): number {
   const sorted = dates.toSorted((a, b) => a - b);
   const earlyMs = sorted[(sorted.length - 1) >> 1]!;

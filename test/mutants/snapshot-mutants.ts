@@ -91,4 +91,41 @@ export const snapshotMutants: readonly Mutant[] = [
       scenario: "a jump of the wall clock deletes no recovery points",
     },
   ]),
+  ...inFile("test/sim/snapshots/kept-history.test.ts", [
+    {
+      name: "history: the leader's date alone counts",
+      file: "control/membership/cluster-clock.ts",
+      text: "if (others.length === 0) return wallMs;",
+      instead: "if (others.length >= 0) return wallMs;",
+      scenario: "no kind of history ends early, whatever happens",
+    },
+    {
+      name: "history: a jump of the date displaces young snapshots and backups",
+      file: "brick/cluster/records/keep-rule.ts",
+      text: "schedulePeriods.some(isYoung)",
+      instead: "[].some(isYoung)",
+      scenario: "no kind of history ends early, whatever happens",
+    },
+    {
+      name: "history: a new retention applies at once",
+      file: "control/api/snapshots/selectors.ts",
+      text: "return now || !hasFeature",
+      instead: "return now || hasFeature",
+      scenario: "no kind of history ends early, whatever happens",
+    },
+    {
+      name: "history: another project's writes destroy a deleted volume",
+      file: "brick/cluster/space-freed.ts",
+      text: "writers.every(",
+      instead: "writers.some(",
+      scenario: "no kind of history ends early, whatever happens",
+    },
+    {
+      name: "history: a copy of the cluster expires the original's backups",
+      file: "brick/backup/series.ts",
+      text: "isLater(record) || isTwin(record)",
+      instead: "isLater(record) && isTwin(record)",
+      scenario: "a cluster expires no backup that its copy or its original has made",
+    },
+  ]),
 ];

@@ -22,15 +22,9 @@ export interface Aged {
   readonly clusterMs?: number | undefined;
 }
 
-/** The retention before a change. It also applies until `untilMs`, in cluster time. */
-export interface Grace<Rule> {
-  readonly former: Rule;
-  readonly untilMs: number;
-}
-
 export interface WithGrace {
-  /** What was taken before `unruledMs` (cluster time) had no rule, and so is all kept. */
-  readonly grace?: Grace<KeepRule> & { readonly unruledMs: number };
+  /** After a change, all that was taken before `sinceMs` stays until `untilMs`, in cluster time. */
+  readonly grace?: { readonly sinceMs: number; readonly untilMs: number };
 }
 
 /**
@@ -62,8 +56,8 @@ export function retainedBy<Item extends Aged>(
   newestFirst: readonly Item[],
   nowMs: number,
 ): Set<Item> {
-  const { former = {}, unruledMs = 0 } = liveGrace(schedule, nowMs) ?? {};
-  const rule = longestRule([schedule.keep, former]);
+  const rule = schedule.keep;
+  const changedMs = liveGrace(schedule, nowMs)?.sinceMs ?? 0;
   const kept = new Set(keptBy(rule, newestFirst));
   let ageMs = 0;
   for (const [at, item] of newestFirst.entries()) {
@@ -75,7 +69,7 @@ export function retainedBy<Item extends Aged>(
     const isYoung = (period: SchedulePeriod) =>
       ageMs < ((rule[period] ?? 0) - 1) * periodMsMin[period] &&
       (next === undefined || slotOf(period, next.takenMs) !== slotOf(period, item.takenMs));
-    if ((item.clusterMs ?? 0) < unruledMs || schedulePeriods.some(isYoung)) kept.add(item);
+    if ((item.clusterMs ?? 0) < changedMs || schedulePeriods.some(isYoung)) kept.add(item);
   }
   return kept;
 }
@@ -85,14 +79,6 @@ export function liveGrace<Period extends { readonly untilMs: number }>(
   nowMs: number,
 ): Period | undefined {
   return record?.grace !== undefined && nowMs < record.grace.untilMs ? record.grace : undefined;
-}
-
-/** The rule that retains all that any of these does. */
-export function longestRule(rules: readonly KeepRule[]): KeepRule {
-  const counts = schedulePeriods.map(
-    (period) => [period, Math.max(0, ...rules.map((rule) => rule[period] ?? 0))] as const,
-  );
-  return Object.fromEntries(counts.filter(([, count]) => count > 0));
 }
 
 /** The most items that the rule retains. */

@@ -51,8 +51,12 @@ export type Schedule = z.infer<typeof schedule>;
 export const journal = z
   .object({
     volume: z.string(),
-    windowSeconds: about(z.int(), "its retention time"),
+    windowSeconds: about(
+      z.int(),
+      "its retention time; 0 if it is turned off, and ends with its grace period",
+    ),
     everySeconds: about(z.int(), "the least time between two recovery points"),
+    graceEndsAt: about(time.optional(), "until then its former, longer retention holds"),
     recoveryPoints: z.int().min(0),
     oldestAt: time.optional(),
     newestAt: time.optional(),

@@ -1,11 +1,13 @@
 import {
   type ClusterState,
+  type JournalRecord,
   keptVolume,
   type SnapshotRecord,
   snapshotById,
   type VolumeRecord,
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
+import { liveGrace } from "../../../brick/cluster/records/keep-rule.ts";
 import {
   newestRecoveryPoint,
   oldestRecoveryPoint,
@@ -165,11 +167,17 @@ export async function journalViews(admin: Admin, names: readonly string[]): Prom
       volume: volumeNames(state, [uuid])[0]!,
       windowSeconds: journal.windowMs / 1000,
       everySeconds: journal.everyMs / 1000,
+      graceEndsAt: graceEnd(state, journal),
       recoveryPoints: recoveryPointCount(journal),
       oldestAt: knownTime(1000 * (oldestRecoveryPoint(journal)?.wallS ?? 0)),
       newestAt: knownTime(1000 * (newestRecoveryPoint(journal)?.wallS ?? 0)),
       onlyBytes: bytes.ofJournal(uuid, journal),
     }));
+}
+
+function graceEnd(state: ClusterState, journal: JournalRecord): string | undefined {
+  const grace = liveGrace(journal, state.clusterTimeMs);
+  return grace && timeOf(state.wallTimeMs + grace.untilMs - state.clusterTimeMs);
 }
 
 async function historyBytes(admin: Admin): Promise<HistoryBytes> {

@@ -32,6 +32,8 @@ import {
 
 /** A repository is checked daily, and a check that fails is repeated every hour. */
 const uncheckedMsMax = 48 * 3_600_000;
+/** A fork is reported for this long after a backup has last found one. */
+const forkReportedMs = 7 * 24 * 3_600_000;
 
 /** Reports stalled, failed, overdue and damaged backups, and unconfirmed recovery keys. */
 export function backupProblems(facts: HealthInput): Finding[] {
@@ -43,6 +45,7 @@ export function backupProblems(facts: HealthInput): Finding[] {
     ...stuckRestores(facts),
     ...damagedRestores(facts),
     ...givenUp(facts),
+    ...forks(facts),
     ...skippedVolumes(facts),
     ...unscheduledVolumes(facts),
     ...old,
@@ -152,6 +155,25 @@ function givenUp({ state }: HealthInput): Finding[] {
       advice: `fix the error, then \`endisk backup create ${volume.name} --to ${repository.name}\``,
       isCause: [`backup of ${uuid} to ${id}`],
       because: [`loss in ${uuid}`],
+    };
+  });
+}
+
+function forks({ state, wallMs }: HealthInput): Finding[] {
+  const forked = state.backedUp.filter(
+    ({ fork }) => fork !== undefined && Math.abs(wallMs - fork.foundMs) < forkReportedMs,
+  );
+  return [...Map.groupBy(forked, ({ repository }) => repository)].map(([id, backups]) => {
+    const [{ name }, uuids] = [repositoryById(state, id)!, backups.map(({ uuid }) => uuid)];
+    return {
+      code: "backups_forked",
+      concerns: ofBackups(uuids, name),
+      subject: `repository ${name}`,
+      what: `repository ${name} has backups of ${volumesText(state, uuids)} under this cluster's id that this cluster does not know`,
+      sinceMs: Math.min(...backups.map(({ fork }) => fork!.foundMs)),
+      doing: "backups go on in a new series, and none from before it expires",
+      advice:
+        "if a copy of this cluster runs, remove its backup schedules; after a forced quorum, or if the repository was added again, this is expected; `endisk backup delete` deletes the backups that you do not need",
     };
   });
 }

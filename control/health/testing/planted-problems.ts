@@ -252,6 +252,15 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
     },
     backedUp,
   ],
+  backups_forked: [
+    (facts) => {
+      const fork = { foundMs: wallMs, firstSequence: 2 };
+      return withState(facts, {
+        backedUp: facts.state.backedUp.map((it) => (it.uuid === ids.disk0 ? { ...it, fork } : it)),
+      });
+    },
+    backedUp,
+  ],
   backup_skipped: [
     steps(
       (facts) =>

@@ -33,7 +33,7 @@ import {
   selectorSchedulesOf,
   withoutQueued,
 } from "../schedules/coverage.ts";
-import { graceAfter, graceMs } from "../schedules/grace.ts";
+import { graceFrom, graceMs } from "../schedules/grace.ts";
 import { withoutVolumes } from "../snapshots/schedule-commands.ts";
 import { keepRule, snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { clientId } from "../values.ts";
@@ -329,8 +329,7 @@ function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSch
   if (rule === null) return done({ ...state, backupSchedules: others });
   // A schedule for a new set of volumes has never run (0), so its first run is due at once.
   const begunMs = isSameVolumes ? known!.begunMs : 0;
-  const replaced = uuids.map((uuid) => ours.find((schedule) => schedule.uuids.includes(uuid)));
-  const grace = graceAfter(replaced, state.clusterTimeMs, command.graceMs);
+  const grace = graceFrom(state.clusterTimeMs, command.graceMs);
   const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs, ...grace };
   return done({ ...state, backupSchedules: [...others, schedule] });
 }

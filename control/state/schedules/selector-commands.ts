@@ -33,7 +33,7 @@ import {
   selectorSchedulesOf,
   withoutQueued,
 } from "./coverage.ts";
-import { endsGrace, graceAfter, graceMs } from "./grace.ts";
+import { endsGrace, graceFrom, graceMs } from "./grace.ts";
 
 export const selectorCommands = {
   /**
@@ -95,7 +95,7 @@ function setSelectorSchedule(
     return refused("no_change", "it has these settings already");
   }
   const { begunMs = 0, queue = {} } = known ?? {};
-  const grace = graceAfter([known], nowMs, graceMs);
+  const grace = graceFrom(nowMs, graceMs);
   const schedule = { begunMs, queue, ...settings, setMs: state.wallTimeMs, ...grace };
   const full = limitReached(state, others, schedule);
   if (full !== null) return refused("limit", full);

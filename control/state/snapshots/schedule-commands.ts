@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, uuids } from "../command-row.ts";
-import { endsGrace, graceAfter, graceMs } from "../schedules/grace.ts";
+import { endsGrace, graceFrom, graceMs } from "../schedules/grace.ts";
 import { keepRule } from "./snapshot-schema.ts";
 
 export const scheduleCommands = {
@@ -40,8 +40,7 @@ function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Ap
   if (keep === null) return done({ ...state, schedules: others });
   // A schedule for a new set of volumes has never run (0), so its first snapshot is due at once.
   const takenMs = isDeepStrictEqual(known?.uuids, uuids) ? known!.takenMs : 0;
-  const replaced = uuids.map((uuid) => old.find((schedule) => schedule.uuids.includes(uuid)));
-  const grace = graceAfter(replaced, nowMs, command.graceMs);
+  const grace = graceFrom(nowMs, command.graceMs);
   const schedule = { uuids, keep, setMs: state.wallTimeMs, takenMs, ...grace };
   return done({ ...state, schedules: [...others, schedule] });
 }

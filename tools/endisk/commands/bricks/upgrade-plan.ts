@@ -36,6 +36,7 @@ const harmlessCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "backup_failed",
   "backup_old",
   "backup_skipped",
+  "backups_forked",
   "schedule_missing",
   "copies_blocked",
   "code_blocked",

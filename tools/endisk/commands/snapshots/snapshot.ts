@@ -111,15 +111,17 @@ export function addSnapshot(endisk: Command): void {
       .description("Take snapshots of volumes on a schedule, and expire old ones")
       .option("--volume <VOLUME...>", "volumes, which are in one snapshot together")
       .option("--keep <RULE>", "retention, as in hourly=48,daily=14 (required unless --off)")
-      .option("--off", "remove the schedule; its snapshots stay"),
-  ).action(async (options: VolumesOptions & SelectorOptions & { keep?: string }) => {
+      .option("--off", "remove the schedule; its snapshots stay")
+      .option("--now", "delete what RULE does not keep at once, and not after a day"),
+  ).action(async (options: VolumesOptions & SelectorOptions & { keep?: string; now?: true }) => {
     const { volume: names = [] } = options;
     const selection = selectionIn(names, options);
     if ((options.off === true) === (options.keep !== undefined)) {
       throw new UsageError("give either --keep, as in --keep hourly=48,daily=14, or --off");
     }
     const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
-    const schedules = await ask(options, "POST /v1/schedules", { ...selection, keep });
+    const fields = { ...selection, keep, now: options.now };
+    const schedules = await ask(options, "POST /v1/schedules", fields);
     print(options, schedules, () => schedulesText(schedules.items));
     noteSelections(schedules.items, names, options);
   });
@@ -192,7 +194,7 @@ export function journalsText(journals: readonly Journal[]): string {
   if (journals.length === 0) return "no journals";
   const rows = journals.map((journal) => [
     journal.volume,
-    exactDurationText(1000 * journal.windowSeconds),
+    journal.windowSeconds === 0 ? "off" : exactDurationText(1000 * journal.windowSeconds),
     exactDurationText(1000 * journal.everySeconds),
     exactTimeText(journal.oldestAt),
     exactTimeText(journal.newestAt),
@@ -206,5 +208,11 @@ export function journalsText(journals: readonly Journal[]): string {
     "newest",
     "takes",
   ];
-  return table(heads, rows);
+  const graces = journals
+    .filter(({ graceEndsAt }) => graceEndsAt !== undefined)
+    .map(
+      ({ volume, graceEndsAt }) =>
+        `volume ${volume} keeps its former window until ${timeText(graceEndsAt!)}; --now ends that`,
+    );
+  return [table(heads, rows), ...graces].join("\n");
 }
