@@ -146,6 +146,8 @@ export interface NodeOptions {
   readonly backupWorker?: BackupWorker;
   /** Called after each change of the cluster state, when the brick's own parts have applied it. */
   readonly onState?: (state: ClusterState) => void;
+  /** Called when the leader reports this brick removed. Its own state may never show that. */
+  readonly onRemoved?: () => void;
   /** Called when `Control.isOutOfService` has changed. */
   readonly onOutOfServiceChange?: () => void;
   /** Called when the new boot number is durable. Only from then on may the network be used. */
@@ -188,6 +190,8 @@ export interface BrickNode
   hosts: ActivitySources["hosts"];
   /** Set once the portal is open: its sessions, and how many it takes. */
   sessions?: () => { count: number; max: number };
+  /** Returns why the brick's keys lie in its data folder, if they should have left it. */
+  keysFault?: () => string | undefined;
   /** Returns the health of the disks under this brick; undefined if nothing checks it. */
   disks: () => DiskReport[] | undefined;
   /** Stops serving, then closes the log cleanly. `onPart` is told which part closes next. */
@@ -250,7 +254,10 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
     },
     takeSnapshot: async (request) =>
       (await started?.services.volumes.snapshots.take(request)) ?? snapshotNotTaken,
-    onRemoved: () => started?.services.keys.leave(),
+    onRemoved: () => {
+      started?.services.keys.leave();
+      options.onRemoved?.();
+    },
     onLease: (untilMs) => map.setLease(untilMs),
     openRaft: openRaft({ platform, self, termFloor: store.superblock.lineage.termFloor }),
   });

@@ -34,6 +34,7 @@ import { type StartedJobs, startedJobsMax } from "./started-jobs.ts";
 const keysNamedMax = 8;
 /** The length of the lists in a report that had to be shortened. */
 const shortListMax = 2048;
+const keysFaultLengthMax = 256;
 const count = z.number().min(0);
 
 const mirrorReport: z.ZodType<MirrorReport> = z.object({
@@ -132,6 +133,8 @@ const statsSchema = z.object({
   stalledVolumes: z.array(z.string()),
   /** The health of the brick's disks. Absent if nothing checks it. */
   disks: diskReports.optional(),
+  /** Why the brick's keys lie in its data folder, though they should have left it. */
+  keysFault: z.string().max(keysFaultLengthMax).optional(),
   /** The process gets too little CPU time. */
   isStarved: z.boolean(),
   /** The running build, and the wall clock at the time of the report. */
@@ -245,6 +248,7 @@ interface StatsSources {
   readonly build: string;
   readonly installation: Installation | undefined;
   readonly sessions?: () => BrickStats["sessions"];
+  readonly keysFault?: () => string | undefined;
   disks(): DiskReport[] | undefined;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
 }
@@ -302,6 +306,7 @@ export function brickStats(node: StatsSources): BrickStats {
     stalledVolumes: node.volumes.stalledVolumes(nowMs),
     isStarved: node.loopDelay.isStarved,
     disks: node.disks(),
+    keysFault: node.keysFault?.()?.slice(0, keysFaultLengthMax),
     build: node.build,
     levels: { oldest, newest },
     installed: node.installation?.build(),

@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { after, test } from "node:test";
 import { GiB, MiB } from "../../brick/sizes.ts";
+import { readSecret } from "../../control/api/api-secret-io.ts";
+import { runClient } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { succeeds } from "../harness/wait-io.ts";
 
@@ -90,11 +92,14 @@ test("`endisk up` skips a removed brick, and reports that its folder can be dele
   await cluster.waitFor("brick 3 removed", () =>
     succeeds(cluster.callApi("POST /v1/bricks/{number}/remove", { number: 3 })),
   );
+  const folder = cluster.brickFolder(3);
+  await cluster.waitFor("its keys are gone", () => readSecret(folder) === null);
+  const asAdmin = await runClient(["volume", "list", "--data", folder]);
+  assert.match(asAdmin.output, /was removed from its cluster, and has destroyed its keys/);
   await cluster.stop();
 
   cluster.lines.length = 0;
   await cluster.start();
-  const folder = cluster.brickFolder(3);
   const line = `brick 3 was removed from the cluster: its folder ${folder} can be deleted`;
   assert.equal(cluster.lines.filter((printed) => printed === line).length, 1);
   assert.ok(!cluster.lines.some((printed) => /waiting for|NOT ready/.test(printed)));

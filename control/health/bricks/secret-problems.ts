@@ -36,10 +36,10 @@ export function secretProblems(facts: HealthInput): Finding[] {
       code: "secret_exposed",
       concerns: {},
       subject: "cluster",
-      what: `the cluster's secret is still in the folder of lost ${bricksText(exposedBy)}`,
+      what: `the cluster's secret is still on the machine of lost ${bricksText(exposedBy)}`,
       sinceMs: notedAt(facts, "brick_removed", `brick ${exposedBy[0]}`),
-      doing: "anybody who can read that folder can administer the cluster and read its volumes",
-      advice: "`endisk secret rotate`, unless you know that the disk is destroyed",
+      doing: "anybody who can read its keys there can administer the cluster and read its volumes",
+      advice: "`endisk secret rotate`, unless that machine stays in safe hands",
     });
   }
   return findings;

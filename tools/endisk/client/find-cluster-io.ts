@@ -6,6 +6,7 @@ import { installedBricks, missingBrickText } from "../../linux/installed-bricks-
 import { addressHere, addressSchema, parseOption } from "../command-line/options.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { rememberedFolder } from "../data-folder/known-clusters-io.ts";
+import { lockedText } from "../keys/locked-folder-io.ts";
 
 /**
  * How a command finds its cluster. Addresses come from --api, else from the folder given as --data,
@@ -64,8 +65,7 @@ export function findCluster(options: ClusterOptions): FoundCluster {
   const bricks = bricksHere(options);
   const found = secretIn(bricks);
   if (found === null && bricks.some((brick) => secretFolderOf(brick) !== brick)) {
-    const why = `this machine lacks the keys of ${bricks[0]}, and a data folder alone opens nothing`;
-    throw new CommandError(exitCode.refused, `${why}: see docs/guides/keys.md`);
+    throw new CommandError(exitCode.refused, `${lockedText(bricks[0]!)}; see docs/guides/keys.md`);
   }
   if (found === null) {
     const [installed] = options.data === undefined && bricks.length === 0 ? installedBricks() : [];

@@ -102,10 +102,18 @@ function linkSecret(folder: string, keyFolder: string): void {
   writeLink(join(folder, secretFileName), join(keyFolder, secretFileName));
 }
 
+/** Says why a locked folder has no keys. */
+export function lockedText(folder: string): string {
+  return sealedKeysIn(folder) === null
+    ? `the brick in ${folder} was removed from its cluster, and has destroyed its keys: to join again, empty the folder`
+    : `this machine lacks the keys of ${folder}`;
+}
+
 export function lockedError(folder: string, isKeyGiven: boolean): BrickStartError {
+  if (sealedKeysIn(folder) === null) return new BrickStartError("invalid", lockedText(folder));
   const why = isKeyGiven
     ? `the recovery key does not open ${join(folder, sealedKeysFileName)}: it is of another cluster, or from before or after a rotation`
-    : `this machine lacks the keys of ${folder}: give the cluster's recovery key as --recovery-key-file`;
+    : `${lockedText(folder)}: give the cluster's recovery key as --recovery-key-file`;
   const how =
     "`endisk secret recovery-key` prints it on any machine of the cluster; see docs/guides/keys.md";
   return new BrickStartError("invalid", `${why}. ${how}`);
@@ -151,6 +159,7 @@ export class KeyKeeper {
   /** Whether --master-key-file names the file in the data folder, which must then stay. */
   readonly #isMasterKeyGiven: boolean;
   #nextTryMs = 0;
+  #isDestroyed = false;
 
   constructor(
     { dataFolder, masterKeyFile, log }: Pick<BrickOptions, "dataFolder" | "masterKeyFile" | "log">,
@@ -189,6 +198,25 @@ export class KeyKeeper {
       const fault = (error as Error).message;
       if (fault !== this.fault) this.#log(`the keys stay where they are: ${fault}`, "warn");
       [this.fault, this.#nextTryMs] = [fault, performance.now() + retryEveryMs];
+    }
+  }
+
+  /** A removed brick leaves no key behind, neither on its machine nor on its disk. */
+  destroy(): void {
+    if (this.#isDestroyed) return;
+    [this.#isDestroyed, this.#nextTryMs] = [true, Number.POSITIVE_INFINITY];
+    try {
+      const [linked, keyFolder] = [secretFolderOf(this.#folder), this.#keyFolder];
+      if (linked === this.#folder) return;
+      // The secret goes last: until then, a restarted brick hears of its removal again.
+      writeKeyFile(join(this.#folder, sealedKeysFileName), null);
+      // A copy of a folder still links to the keys of its original.
+      if (linked !== keyFolder) linkSecret(this.#folder, keyFolder);
+      for (const name of [masterKeyFileName, nextSecretFileName, secretFileName]) {
+        writeKeyFile(join(keyFolder, name), null);
+      }
+    } catch (error) {
+      this.#log(`the removed brick cannot destroy its keys: ${(error as Error).message}`, "error");
     }
   }
 

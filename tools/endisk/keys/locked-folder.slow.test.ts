@@ -174,6 +174,19 @@ test("a start with the wrong secret leaves the sealed keys as they are", () => {
   assert.deepEqual(start(folder, { given: [recoveryKeyOf(secret)] }).masterKey, masterKey);
 });
 
+test("nothing opens the folder of a removed brick, not even on its machine", () => {
+  changeMachine();
+  const { folder, keeper } = usedBrick(2);
+  usedBrick(2, { ...brick, number: 2 });
+  const copy = newFolder();
+  fs.cpSync(folder, copy, { recursive: true });
+  new KeyKeeper({ dataFolder: copy, masterKeyFile: null, log() {} }, brick).destroy();
+  assert.deepEqual([readSecret(copy), readSecret(folder)], [null, secret]);
+  keeper.destroy();
+  assert.deepEqual(fs.readdirSync(keyFolderFor(folder, brick)), []);
+  assert.equal(unlockFolder(folder, brick, [recoveryKeyOf(secret)]), false);
+});
+
 test("keys stay in the data folder if a reboot would take the key folder", (t) => {
   changeMachine();
   const { statSync } = fs;

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { WorkerProcess } from "../../../brick/backup/worker/worker-process-io.ts";
 import { buildVersion } from "../../../brick/build-version-io.ts";
+import { isRemoved } from "../../../brick/cluster/cluster-state.ts";
 import { WrongMasterKeyError } from "../../../brick/crypt/keyring.ts";
 import { memoryParts } from "../../../brick/memory/memory-budget.ts";
 import { LatencyHistogram } from "../../../brick/metrics/latency-histogram.ts";
@@ -128,6 +129,7 @@ export async function startBrick(
   const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
   const diskHealth = diskHealthReader(options.dataFolder);
   node.disks = () => diskHealth()?.disks;
+  node.keysFault = () => folder.keys.fault ?? undefined;
   const sources = brickMetrics({ node, wire: peers.wire, commands, latencies, meter });
   const metrics = metricsText(node.number, { ...sources, diskHealth });
   const { proxy, log } = options;
@@ -287,8 +289,10 @@ async function openNode(
     onState: (state) => {
       wiring.onState?.(state);
       keepIdentity(state, ownBoot);
-      keys.onState(state);
+      if (isRemoved(state, self)) keys.destroy();
+      else keys.onState(state);
     },
+    onRemoved: () => keys.destroy(),
     self,
     build: buildVersion,
     capacityBytes: identity.capacityBytes,

@@ -1,10 +1,12 @@
 import fs from "node:fs";
+import { join } from "node:path";
 import { secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { askLine } from "../client/ask-line-io.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { ifReadable, keyFolderFor, packageKeysRoot, readKeys } from "../keys/key-folder-io.ts";
 import { installKeys, isSealed, lockedError } from "../keys/locked-folder-io.ts";
 import { readRecoveryKeys, requireRecoveryKeys } from "../keys/recovery-key-io.ts";
+import { sealedKeysFileName } from "../keys/sealed-keys.ts";
 import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
 
 /** `endisk setup` runs as root, but the bricks' keys must lie where their service finds them. */
@@ -27,7 +29,7 @@ export function adoptKeys(folders: readonly string[], file: string | undefined):
     const brick = readIdentity(folder)!;
     const isLinked = ifReadable(() => secretFolderOf(folder)) === keyFolderFor(folder, brick);
     if ((isLinked && readKeys(folder) !== null) || installKeys(folder, brick, given)) continue;
-    if (file === undefined) {
+    if (file === undefined && fs.existsSync(join(folder, sealedKeysFileName))) {
       const line = askLine(`Recovery key for ${folder} (\`endisk secret recovery-key\`): `);
       if (line === "") throw lockedError(folder, false);
       given.push(...requireRecoveryKeys(line, "that is"));
