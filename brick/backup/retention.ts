@@ -3,7 +3,7 @@ import { backupIdOf, backupsFolder, locksFolder, type NamedBackup } from "./back
 import type { Repository } from "./repository.ts";
 import { repositoryFileName, scriptName } from "./repository-file.ts";
 import { isForked, type KnownSeries } from "./series.ts";
-import { canReadVersions, StoreError } from "./store/backup-store.ts";
+import { canReadVersions, StoreError, unlessLocked } from "./store/backup-store.ts";
 import { storeNowMs, storeNowOrEarlierMs } from "./store-time.ts";
 import { packsOf } from "./used-places.ts";
 
@@ -164,7 +164,7 @@ export async function expireBackups(
   const nowMs = await storeNowOrEarlierMs(repository.objects);
   const free = expired.filter(({ name }) => (locks.get(name)?.untilMs ?? 0) <= nowMs);
   const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
-  await repository.objects.remove(names);
+  await unlessLocked(repository.objects.remove(names));
 }
 
 export function backupsOf(listed: readonly NamedBackup[], clusterId: string, uuid: string) {

@@ -108,7 +108,7 @@ export function ifUnchanged({ uuid, accessVersion }: Volume) {
   return { name: uuid, ifAccessVersion: accessVersion };
 }
 
-/** The volume can be undeleted for a day, unless the space or the quota runs short. */
+/** The volume can be undeleted for a day, unless a full cluster needs its space. */
 export async function deleteVolume({ api }: Cluster, volume: Volume): Promise<void> {
   const fields = { ...ifUnchanged(volume), unattended: true };
   unwrapFound(await api("POST /v1/volumes/{name}/delete", fields));

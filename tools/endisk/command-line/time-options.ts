@@ -48,9 +48,14 @@ function timeSchema(relative: string, read: (text: string) => number | undefined
   });
 }
 
+/** Parses "15m" or "15m ago". Returns null for any other kind of time. */
+export function msAgo(text: string): number | null {
+  return durationMs(text.replace(/ ago$/, ""));
+}
+
 /** Parses a past time: "2026-12-23 21:17:05", "2026-12-23 21:17Z", or "15m" (ago). */
 export const pastTimeSchema = timeSchema("how long ago it was, as in 15m", (text) => {
-  const agoMs = durationMs(text.replace(/ ago$/, ""));
+  const agoMs = msAgo(text);
   return agoMs === null ? readTime(text)?.lastMs : Date.now() - agoMs;
 });
 

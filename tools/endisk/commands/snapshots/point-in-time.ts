@@ -5,6 +5,7 @@ import {
   journalWindowMs,
 } from "../../../../control/state/snapshots/snapshot-schema.ts";
 import { snapshotName, volumeName } from "../../../../control/state/values.ts";
+import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { exactTimeText } from "../../command-line/health-text.ts";
 import {
   parseOption,
@@ -13,8 +14,8 @@ import {
   volumeSizeOption,
 } from "../../command-line/options.ts";
 import { sayNote } from "../../command-line/output-io.ts";
-import { durationSchema, pastTimeSchema } from "../../command-line/time-options.ts";
-import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts";
+import { durationSchema, msAgo, pastTimeSchema } from "../../command-line/time-options.ts";
+import { type AdminOptions, ask, askAndPrint, withClusterOptions } from "../admin.ts";
 import { givenProject, type ProjectOptions } from "../project.ts";
 import { volumesText } from "../status.ts";
 import {
@@ -58,7 +59,8 @@ export function addPointInTime(volume: Command): void {
       .option("--force", "roll it back even while hosts use it; their sessions end for good"),
   ).action(async (given: string, options: RollbackOptions) => {
     const name = parseOption("NAME", given, volumeName);
-    const fields = { name, ...choiceOf("--to", options.to, options.at), force: options.force };
+    const choice = choiceOf("--to", options.to, options.at);
+    const fields = { name, ...choice, ...(await agoByCluster(options)), force: options.force };
     await askAndPrint(options, "POST /v1/volumes/{name}/rollback", fields, ({ takenAt, undo }) => {
       const command = `endisk volume rollback ${name} --to ${undo}`;
       return `volume ${name} is as it was at ${exactTimeText(takenAt)}; \`${command}\` undoes this`;
@@ -135,6 +137,7 @@ function addClone(volume: Command): void {
       labels: labelsIn(options),
       readOnly: options.readOnly,
       project: options.project === false ? null : givenProject(options),
+      ...(await agoByCluster(options)),
     };
     await askAndPrint(options, "POST /v1/volumes/{name}/clone", fields, ({ volume, takenAt }) => {
       const from = `volume ${volume.name} is as ${name} was at ${exactTimeText(takenAt)}`;
@@ -155,6 +158,20 @@ export function withPastOptions(command: Command): Command {
 /** `at` of the result is a time of RFC 3339. */
 export function pastIn({ snapshot, at }: PastOptions) {
   return (snapshot ?? at) === undefined ? {} : choiceOf("--snapshot", snapshot, at);
+}
+
+/** Counts a time such as "15m" back from the cluster's date, since this machine's may be wrong. */
+export async function agoByCluster(options: AdminOptions & { at?: string }) {
+  const agoMs = msAgo(options.at ?? "");
+  if (agoMs === null) return {};
+  try {
+    const { date } = await ask(options, "GET /v1/date");
+    return { at: timeOf(Math.max(0, Date.parse(date) - agoMs)) };
+  } catch (error) {
+    // A brick of 1.0.0-rc.1 lacks the route.
+    if (error instanceof CommandError && error.exit === exitCode.notFound) return {};
+    throw error;
+  }
 }
 
 function choiceOf(option: string, snapshot: string | undefined, at: string | undefined) {

@@ -17,7 +17,12 @@ import { imageFormat, imageFormats } from "../../transfer/image-checks.ts";
 import type { TransferDeps } from "../../transfer/transfer-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 import { showLosses } from "../dry-run.ts";
-import { type PastOptions, pastIn, withPastOptions } from "../snapshots/point-in-time.ts";
+import {
+  agoByCluster,
+  type PastOptions,
+  pastIn,
+  withPastOptions,
+} from "../snapshots/point-in-time.ts";
 import { volumesText } from "../status.ts";
 import {
   type NewVolumeOptions,
@@ -81,7 +86,12 @@ async function importVolume(
 
 async function exportVolume(given: string, file: string, options: ExportOptions): Promise<void> {
   const name = parseOption("NAME", given, volumeName);
-  const request = { name, ...pastIn(options), ...destinationOf(file, options) };
+  const request = {
+    name,
+    ...pastIn(options),
+    ...destinationOf(file, options),
+    ...(await agoByCluster(options)),
+  };
   const { format } = request;
   const { exportImage } = await import("../../transfer/export-io.ts");
   const made = await transfer(options, "export", (deps) => exportImage(deps, request));
