@@ -105,7 +105,7 @@ export const transferMutants: readonly Mutant[] = [
       name: "transfer: free space is not checked",
       file: "tools/endisk/transfer/destination-io.ts",
       text: "space.sizeBytes === 0",
-      instead: "blocks >= 0",
+      instead: "space.sizeBytes >= 0",
       scenario:
         "a destination that exists, is in use or is too small is refused, and stays as it is",
     },
