@@ -1,10 +1,11 @@
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { secretOf } from "../../../brick/cluster/records/secret-record.ts";
+import { printable } from "../../../brick/printable.ts";
 import { credentialsToReseal, rotationObstacle } from "../../state/bricks/secret-commands.ts";
 import { bricksText, counted } from "../../state/counted-text.ts";
 import { type Finding, type HealthInput, notedAt } from "../health-input.ts";
 
-/** Reports an unfinished rotation, bricks that it left out, and a secret that should be rotated. */
+/** Reports an unfinished rotation, bricks that it left out, and secrets that are exposed. */
 export function secretProblems(facts: HealthInput): Finding[] {
   const { leftOut, exposedBy, rotation, rotatedMs } = secretOf(facts.state);
   const progress = rotationProgress(facts.state);
@@ -42,7 +43,25 @@ export function secretProblems(facts: HealthInput): Finding[] {
       advice: "`endisk secret rotate`, unless that machine stays in safe hands",
     });
   }
-  return findings;
+  return [...findings, ...keysWithData(facts)];
+}
+
+function keysWithData({ stats }: HealthInput): Finding[] {
+  return [...stats].flatMap(([number, { keysFault }]): Finding[] => {
+    if (keysFault === undefined) return [];
+    return [
+      {
+        code: "keys_with_data",
+        concerns: { bricks: [number] },
+        subject: `brick ${number}`,
+        what: `brick ${number} cannot move its keys off its data disk: ${printable(keysFault)}`,
+        sinceMs: 0,
+        doing: "anybody who has that disk can administer the cluster and read its volumes",
+        advice:
+          "give the brick a lasting folder on another disk: mount /var/lib/endisk in a container, or set ENDISK_KEYS",
+      },
+    ];
+  });
 }
 
 /** Says which step a rotation is at, and what it waits for. Null if none is under way. */

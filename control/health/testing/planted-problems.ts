@@ -169,6 +169,7 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
   key_missing: [report({ keysLacking: ["other"] }), "brick 2, volume other"],
   rotation_unfinished: [secret({ unconfirmed: [2] }), ""],
   secret_missing: [secret({ leftOut: [3] }), "brick 3"],
+  keys_with_data: [report({ keysFault: "EROFS" }), "brick 2"],
   secret_exposed: [secret({ exposedBy: [4] }), ""],
   builds_differ: [report({ build: "0.9" }), "brick 2"],
   build_incompatible: [

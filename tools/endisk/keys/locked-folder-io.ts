@@ -159,6 +159,9 @@ export class KeyKeeper {
   /** Whether --master-key-file names the file in the data folder, which must then stay. */
   readonly #isMasterKeyGiven: boolean;
   #nextTryMs = 0;
+  #logged = "";
+  /** Whether the secret was a file in the data folder when the brick started. */
+  readonly #wasInFolder: boolean;
   #isDestroyed = false;
 
   constructor(
@@ -168,6 +171,7 @@ export class KeyKeeper {
     this.#folder = holdFolder(dataFolder).path;
     this.#keyFolder = keyFolderFor(dataFolder, brick);
     this.#log = log;
+    this.#wasInFolder = secretFolderOf(dataFolder) === dataFolder;
     const inFolder = join(fs.realpathSync(dataFolder), masterKeyFileName);
     this.#isMasterKeyGiven = masterKeyFile !== null && fs.realpathSync(masterKeyFile) === inFolder;
     const secret = readSecret(dataFolder)!;
@@ -196,8 +200,9 @@ export class KeyKeeper {
       [this.fault, this.#nextTryMs] = [null, Number.POSITIVE_INFINITY];
     } catch (error) {
       const fault = (error as Error).message;
-      if (fault !== this.fault) this.#log(`the keys stay where they are: ${fault}`, "warn");
-      [this.fault, this.#nextTryMs] = [fault, performance.now() + retryEveryMs];
+      if (fault !== this.#logged) this.#log(`the keys stay where they are: ${fault}`, "warn");
+      [this.#logged, this.#nextTryMs] = [fault, performance.now() + retryEveryMs];
+      this.fault = this.#wasInFolder ? fault : null;
     }
   }
 

@@ -72,6 +72,11 @@ export function addVolume(endisk: Command): void {
       hosts: options.allow?.map((host) => parseOption("--allow", host, initiatorNameSchema)),
     };
     await askAndPrint(options, "POST /v1/volumes", fields, protectionText);
+    if (options.encrypt && !options.json) {
+      const lost =
+        "if the systems of all machines are lost, only the recovery key opens this volume";
+      sayNote(`${lost}: keep what \`endisk secret recovery-key\` prints`);
+    }
   });
 
   withLabelFilter(withClusterOptions(volume.command("list").description("List the volumes")))
