@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { Project } from "../../../api/resources/project-resources.ts";
 import { change } from "../cluster/api.ts";
-import { useList } from "../cluster/list.ts";
+import { useList, versionOf } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -10,6 +10,7 @@ import { gauge } from "../parts/gauge.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
+import { problemMark } from "../parts/problems.ts";
 import { sizeText } from "../text/size.ts";
 import { limitWords } from "../volumes/limit-volume.ts";
 import { ProjectForm, quotas } from "./project-form.ts";
@@ -30,11 +31,7 @@ export function ProjectsPanel() {
   const [asked, ask] = useState<{ verb: "form" | "shares" | "delete"; project?: Project } | null>(
     null,
   );
-  const projects = useList(
-    "GET /v1/projects",
-    {},
-    `${live.overview.events[0]?.sequence} ${changes}`,
-  );
+  const projects = useList("GET /v1/projects", {}, `${versionOf(live)} ${changes}`);
   const onClose = () => {
     ask(null);
     setChanges(changes + 1);
@@ -50,7 +47,7 @@ export function ProjectsPanel() {
       return html`<td>${text(has)}${quota !== undefined && html` of ${text(quota)}${gauge(has, quota)}`}</td>`;
     });
     const { iopsMax: iops, bandwidthBytesPerSecond: bytesPerSecond, bricks } = project;
-    return html`<tr key=${project.name}><th scope="row">${project.name}</th>${cells}
+    return html`<tr key=${project.name}><th scope="row">${project.name}${problemMark(project)}</th>${cells}
       <td>${limitWords({ iops, bytesPerSecond }) || "None"}</td>
       <td>${bricks === undefined ? "None" : sizeText(project.contributedBytes)}</td>
       <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${project.name}`} items=${items} />`}</td></tr>`;

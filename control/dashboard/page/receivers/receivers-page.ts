@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { Receiver } from "../../../api/receivers/receiver-routes.ts";
 import { api, change } from "../cluster/api.ts";
-import { useList } from "../cluster/list.ts";
+import { useList, versionOf } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
 import { Confirm } from "../parts/dialog.ts";
@@ -18,7 +18,7 @@ export function ReceiversPage() {
   const { live, isAdmin, say } = usePage();
   const [changes, setChanges] = useState(0);
   const [shown, show] = useState<"add" | { verb: "test" | "remove"; name: string } | null>(null);
-  const version = `${live.overview.events[0]?.sequence} ${changes}`;
+  const version = `${versionOf(live)} ${changes}`;
   const receivers = useList("GET /v1/receivers", {}, version);
   useTitle("Notifications");
   const onClose = () => show(null);

@@ -1,12 +1,13 @@
 import { useId, useState } from "preact/hooks";
 import type { DeletedVolume } from "../../../api/resources/cluster-resources.ts";
 import { api, change } from "../cluster/api.ts";
-import { useList } from "../cluster/list.ts";
+import { useList, versionOf } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { pendingPanel } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
+import { problemMark } from "../parts/problems.ts";
 import { dateTimeText, spanText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
 
@@ -17,7 +18,7 @@ export function DeletedVolumes() {
   const [restored, restore] = useState<DeletedVolume | null>(null);
   const [destroyed, destroy] = useState<DeletedVolume | null>(null);
   const count = live.overview.counts.volumes;
-  const answer = useList("GET /v1/deleted-volumes", {}, `${count} ${changes}`);
+  const answer = useList("GET /v1/deleted-volumes", {}, `${count} ${versionOf(live)} ${changes}`);
   if (answer === null) return pendingPanel();
   if (!answer.ok || answer.value.length === 0) return null;
   const onClose = () => {
@@ -32,7 +33,7 @@ export function DeletedVolumes() {
       { text: "Destroy now", isDanger: true, act: () => destroy(volume) },
     ];
     return html`<tr key=${uuid}>
-      <th scope="row">${name}</th>
+      <th scope="row">${name}${problemMark(volume)}</th>
       <td>${sizeText(usedBytes)}</td>
       <td>${dateTimeText(new Date(deletedAt), now)}</td>
       <td>${spanText((Date.parse(restorableUntil) - now.getTime()) / 1000)}</td>
