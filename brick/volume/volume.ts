@@ -187,9 +187,13 @@ export class VolumeTask {
     return this.cancelled || this.#connection?.isClosedByHost() === true;
   }
 
-  /** A task for the command's work at another volume. It is cancelled and abandoned with this. */
-  subtask(nexus: NexusId, noticeNext: number): VolumeTask {
-    const task = new VolumeTask(nexus, noticeNext, this.#connection);
+  /**
+   * A task for the command's work at another volume. It is cancelled and abandoned with this. The
+   * nexus may be that of another session, so it is also abandoned once that `isLost`.
+   */
+  subtask(nexus: NexusId, noticeNext: number, isLost: () => boolean): VolumeTask {
+    const isClosedByHost = () => isLost() || this.#connection?.isClosedByHost() === true;
+    const task = new VolumeTask(nexus, noticeNext, { isClosedByHost });
     this.inFlight = task;
     return task;
   }

@@ -173,6 +173,7 @@ export const commandRows: readonly CommandRow[] = [
     run: extendedCopy,
     dataOutBytes: extendedCopyDataBytes,
     workBytes: copyStepBytesMax,
+    namesUnits: true,
     // Each segment checks its own destination.
     forReaders: true,
   }),

@@ -12,7 +12,7 @@ export interface ScsiCommand {
   readonly nexus: Nexus;
   /** The LUNs of the session, ascending, for REPORT LUNS. */
   readonly luns: readonly number[];
-  /** All units of the session, which EXTENDED COPY may name. */
+  /** The units that EXTENDED COPY may name. Those of its own session come first. */
   readonly attachedUnits: readonly AttachedUnit[];
   /** Whether this session has QUERY TASK and the other functions of RFC 7144. */
   readonly queriesTasks: boolean;
@@ -70,6 +70,8 @@ export interface CommandRow {
    * is "write". It may not reserve or register either, as that could block the hosts that write.
    */
   readonly forReaders?: boolean;
+  /** The command names other units, which may be those of the host's other sessions. */
+  readonly namesUnits?: true;
   /** Unencrypted units treat the command as an unknown service action. */
   readonly encryptedOnly?: true;
   /** Refuses a CDB with bits set outside the usage data. Other commands ignore such bits. */

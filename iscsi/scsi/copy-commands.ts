@@ -108,8 +108,6 @@ function segmentSense(
   const { blocks } = segment;
   const from: BlockRange = { lba: segment.sourceLba, blocks };
   const to: BlockRange = { lba: segment.destinationLba, blocks };
-  const isLost = ({ unit, nexus }: AttachedUnit) =>
-    isRevoked(unit, nexus) || nexus.hold?.isRecorded() === false;
   if ([source, destination].some(isLost)) {
     return sense.copyTargetNotReachable;
   }
@@ -119,6 +117,11 @@ function segmentSense(
   if (pastEnd(source.unit, from) || pastEnd(destination.unit, to)) return sense.none;
   const isProtected = destination.nexus.isReadOnly || isWriteProtected(destination.unit);
   return isProtected ? sense.writeProtected : null;
+}
+
+/** Whether the host has lost the unit, or its session there has ended or is no holder yet. */
+function isLost({ unit, nexus }: AttachedUnit): boolean {
+  return !unit.nexuses.has(nexus) || isRevoked(unit, nexus) || nexus.hold?.isRecorded() === false;
 }
 
 function isReserved({ unit, nexus }: AttachedUnit, access: "read" | "write"): boolean {
@@ -142,7 +145,7 @@ function copySegment(
   const copyTask =
     destination.unit === unit
       ? task
-      : task.subtask(destination.nexus.id, destination.unit.noticeNext);
+      : task.subtask(destination.nexus.id, destination.unit.noticeNext, () => isLost(destination));
   const { uuid } = source.unit.volume.info;
   const from = { uuid, offsetBytes: segment.sourceLba * blockBytes };
   const lengthBytes = segment.blocks * blockBytes;

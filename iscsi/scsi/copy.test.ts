@@ -112,6 +112,51 @@ test("a copy to another unit takes memory of the portal, and ends with its conne
   assert.equal(task.isAbandoned(), true);
 });
 
+test("a copy reaches the units of the host's other sessions, if both have proven its secret", async (t) => {
+  const { other, portalGroup } = await attachBoth();
+  const both = [identification(uuids[0]), identification(uuids[1])];
+  const segments = [segment(0, 1, 1, 0, 0), segment(1, 0, 1, 8, 8)];
+  const host = {
+    proven: true,
+    provenGrantId: undefined,
+    name: "iqn.2026-11.test:esx",
+    address: "",
+  };
+  type Login = Partial<Omit<typeof host, "provenGrantId"> & { provenGrantId: number }>;
+  const logIn = async (volume: string, changes: Login = {}) => {
+    const { name, address, ...proof } = { ...host, ...changes };
+    const initiator = new TestInitiator(portalGroup, address || undefined);
+    initiator.login({ target: `iqn.2026-11.endisk:${volume}`, name });
+    await initiator.clearAttention();
+    Object.assign(initiator.connection.session!, proof);
+    return initiator;
+  };
+  const strangers: Login[] = [
+    { proven: false },
+    { provenGrantId: 1 },
+    { name: "iqn.2026-11.test:else" },
+    { address: "192.0.2.66" },
+  ];
+  const logins = strangers.flatMap((it): Login[][] => [
+    [it, {}],
+    [{}, it],
+  ]);
+  for (const [own, second] of logins) {
+    const sessions = [await logIn("disk", own), await logIn("other", second)];
+    expectSense(await copy(sessions[0]!, list(both, segments)), "a/0d/02");
+    for (const session of sessions) session.lose();
+  }
+  const [asking, second] = [await logIn("disk"), await logIn("other")];
+  expectGood(await copy(asking, list(both, segments)));
+
+  const copyFrom = t.mock.method(other, "copyFrom", () => new Promise<never>(() => {}));
+  await assert.rejects(copy(asking, list(both, segments)), /not answered/);
+  const task = copyFrom.mock.calls[0]!.arguments[3]!;
+  assert.equal(task.isAbandoned(), false);
+  second.lose();
+  assert.equal(task.isAbandoned(), true);
+});
+
 test("EXTENDED COPY keeps no status if LIST ID USAGE does not ask for it", async () => {
   const { initiator } = await attachBoth();
   const targets = [identification(uuids[0])];

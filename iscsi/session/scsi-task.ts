@@ -4,7 +4,7 @@ import { VolumeTask } from "../../brick/volume/volume.ts";
 import { refused, type ScsiCommand, type ScsiResult, withStatus } from "../scsi/command.ts";
 import { findCommand } from "../scsi/command-table.ts";
 import { runCommand } from "../scsi/device-server.ts";
-import { isRevoked } from "../scsi/logical-unit.ts";
+import { type AttachedUnit, isRevoked } from "../scsi/logical-unit.ts";
 import { scsiStatus, sense } from "../scsi/sense.ts";
 import {
   lunDataBytesMin,
@@ -46,7 +46,7 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
     unit: attached?.unit ?? null,
     nexus: attached?.nexus ?? null,
     luns: session.lunList,
-    attachedUnits: session.attachedUnits,
+    attachedUnits: row?.namesUnits ? unitsOfHost(session) : session.attachedUnits,
     queriesTasks: session.parameters.protocolLevel >= 2,
     row,
     cdb,
@@ -93,6 +93,22 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
   // The command needs data, but the initiator announced that it sends none.
   if (wantedBytes > 0 && !writes) task.failure ??= sense.invalidInformationUnit;
   return task;
+}
+
+/**
+ * ESXi has a session for each datastore, and copies between them. Anybody can claim a name, and a
+ * grant's own secret opens one volume. So only sessions that have proven the host's secret count.
+ */
+function unitsOfHost(own: Session): readonly AttachedUnit[] {
+  const isOfHost = (session: Session) =>
+    session.proven &&
+    session.provenGrantId === undefined &&
+    !session.ended &&
+    session.identity.initiatorName === own.identity.initiatorName &&
+    session.connection.address === own.connection.address;
+  if (!isOfHost(own)) return own.attachedUnits;
+  const others = [...own.portalGroup.sessions.values()].filter((it) => it !== own && isOfHost(it));
+  return [own, ...others].flatMap(({ attachedUnits }) => attachedUnits);
 }
 
 /** Called when the task's CmdSN is due: queues the task, and starts it if it is first. */

@@ -26,8 +26,7 @@ function missing(tool: string): string | false {
   }
 }
 
-async function openDisk(context: TestContext): Promise<string> {
-  const volume = new MemoryVolume("disk", 64 << 20);
+async function openDisk(context: TestContext, volume = new MemoryVolume("disk", 64 << 20)) {
   const portals: { address: string; tag: number }[] = [];
   const directory = memoryDirectory([volume], portals);
   const portal = await startPortal({
@@ -78,6 +77,18 @@ test("discovery reports the address that the initiator connected to, IPv4 or IPv
     assert.deepEqual(await initiator.sendTargets(), [{ target, addresses: [`${shown}:3260,1`] }]);
     initiator.destroy();
   }
+});
+
+test("QEMU waits for an unavailable volume", { skip: missing("qemu-io") }, async (context) => {
+  const volume = new MemoryVolume("disk", 64 << 20);
+  const unavailable = { ok: false, fault: { code: "unavailable", reason: "test" } } as const;
+  // QEMU itself would give up after eight attempts.
+  const write = context.mock.method(volume, "write", async () => unavailable, { times: 10 });
+  const url = `${await openDisk(context, volume)}/${target}/0`;
+  const args = ["-f", "raw", "-c", "write -P 7 0 1M", "-c", "read -P 7 0 1M", url];
+  const { stdout, stderr } = await run("qemu-io", args, { timeout: limitMs });
+  assert.doesNotMatch(stdout + stderr, /busy|fail|error/i);
+  assert.equal(write.mock.callCount(), 10);
 });
 
 test("qemu-io reads what it wrote and discarded", { skip: missing("qemu-io") }, async (context) => {

@@ -205,6 +205,19 @@ test("Proxmox learns of each refusal before it rolls the first disk back", async
   await guest.logOut();
 });
 
+test("Proxmox also learns of a refusal that only the cluster's rules give", async () => {
+  await bricks.callApi("POST /v1/projects", { name: "tight", provisionedBytesMax: 2 * MiB });
+  await pve.add("tight");
+  await call("alloc_image tight 100 raw - 2048");
+  await call("volume_snapshot tight vm-100-disk-0 s");
+  const smaller = { name: "tight.vm-100-disk-0", sizeBytes: MiB, shrink: true };
+  await bricks.callApi("POST /v1/volumes/{name}/resize", smaller);
+  await call("alloc_image tight 100 raw - 1024");
+  for (const method of ["volume_rollback_is_possible", "volume_snapshot_rollback"]) {
+    await assert.rejects(call(`${method} tight vm-100-disk-0 s`), /quota of provisioned size/);
+  }
+});
+
 test("a container's backup replaces the snapshot that an earlier one has left", async () => {
   const [[disk], name] = [await call("alloc_image fast 135 raw - 1024"), "fast.vm-135-disk-0"];
   for (const text of ["old", "new"]) {

@@ -1,4 +1,5 @@
 import type { AdminReply } from "../../control/api/api.ts";
+import { dryRunAt } from "../../control/api/client/api-call.ts";
 import type { Volume } from "../../control/api/resources/cluster-resources.ts";
 import { CommandError, exitCode, exitOfFault } from "../exit-codes.ts";
 import type { Call, SnapshotSubject } from "./call.ts";
@@ -72,8 +73,8 @@ export async function checkRollback(call: Call, { disk, snapshot, nodes }: Snaps
     throw new CommandError(exitCode.inUse, message);
   }
   const undoLabels = { [labelKeys.rollback]: call.id };
-  const request = { ...fields, undoLabels, force: true, dryRun: true };
-  const reply = await call.api("POST /v1/volumes/{name}/rollback", request);
+  const request = { ...fields, undoLabels, force: fenced.length > 0 };
+  const reply = await dryRunAt(call.api, "POST /v1/volumes/{name}/rollback", request);
   // A brick that has not been upgraded knows no dry run.
   if (hasFault(reply, "invalid")) return;
   if (!reply.ok && reply.fault.message.includes("quota of snapshots")) {

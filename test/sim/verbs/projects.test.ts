@@ -172,6 +172,8 @@ test("no route that is open to projects adds to a table beyond the project's sha
       lockSecondsMax: 1e6,
     });
   t.mock.method(operator, "api", () => tenantAt(node));
+  // A project cannot make tokens.
+  t.mock.method(operator, "apiToken", async () => "tenant");
   const open = independentRoutes.filter(
     (name) => name.startsWith("POST") && routes[name].forProjects,
   );
