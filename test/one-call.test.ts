@@ -129,3 +129,14 @@ test("two changes are found in turn, in a loop and behind a function, but not in
   const names = ["inTurn", "inLoop", "inMap", "Form"].map((name) => `form.ts ${name}`);
   assert.deepEqual(sendingSeveral([{ path: "form.ts", text }]), names);
 });
+
+test("only the shared dialog has a Cancel button, which it disables while a call is in flight", () => {
+  const own = codeFiles.filter(
+    ({ path, text }) =>
+      path.startsWith("control/dashboard/page/") && text.includes(">Cancel</button>"),
+  );
+  assert.deepEqual(
+    own.map(({ path }) => path),
+    ["control/dashboard/page/parts/dialog.ts"],
+  );
+});

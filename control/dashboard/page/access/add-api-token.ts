@@ -3,9 +3,9 @@ import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { ProjectChoice } from "../frame/project-choice.ts";
 import { CodeBlock } from "../parts/code-block.ts";
-import { Dialog, useChange } from "../parts/dialog.ts";
+import { Confirm, Dialog } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
-import { notice, refusalNotice } from "../parts/notice.ts";
+import { notice } from "../parts/notice.ts";
 import { type Role, roleChoice } from "./role-choice.ts";
 
 const lifetimes: readonly (readonly [days: string, text: string])[] = [
@@ -21,14 +21,9 @@ export function AddApiToken({ onClose }: { onClose: () => void }) {
   const [token, setToken] = useState<string | null>(null);
   const [project, setProject] = useState<string>();
   const projects = useList("GET /v1/projects", {}, "");
-  const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
-  const onSubmit = async (event: SubmitEvent) => {
-    event.preventDefault();
-    const input = { name, role, project, ...(days !== "" && { days: Number(days) }) };
-    const made = await carryOut(api("POST /v1/api-tokens", input));
-    if (made !== null) setToken(made.token);
-  };
+  const act = () =>
+    api("POST /v1/api-tokens", { name, role, project, ...(days !== "" && { days: Number(days) }) });
   if (token !== null) {
     return html`<${Dialog} title=${`Token ${name}`} onClose=${onClose}>
       <div class="stack">
@@ -38,24 +33,18 @@ export function AddApiToken({ onClose }: { onClose: () => void }) {
       </div>
     <//>`;
   }
-  return html`<${Dialog} title="Add a token" onClose=${onClose}>
-    <form class="stack" onSubmit=${onSubmit}>
-      <div class="two">
-        <div><label for=${id}>Name</label>
-          <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${name}
-            placeholder="backup-script" onInput=${(event: Event) => setName(typed(event))} /></div>
-        <div><label for=${`${id}-days`}>Valid for</label>
-          <select id=${`${id}-days`} class="field" onChange=${(event: Event) => setDays(typed(event))}>
-            ${lifetimes.map(([value, text]) => html`<option value=${value} selected=${value === days}>${text}</option>`)}
-          </select></div>
-      </div>
-      ${roleChoice(role, setRole)}
-      <${ProjectChoice} projects=${projects} chosen=${project} choose=${setProject} />
-      ${refusalNotice(refusal)}
-      <div class="actions">
-        <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button class="button main" disabled=${isBusy}>Create token</button>
-      </div>
-    </form>
+  return html`<${Confirm} title="Add a token" verb="Create token" isDanger=${false}
+    act=${act} onDone=${(made: { token: string }) => setToken(made.token)} onClose=${onClose}>
+    <div class="two">
+      <div><label for=${id}>Name</label>
+        <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${name}
+          placeholder="backup-script" onInput=${(event: Event) => setName(typed(event))} /></div>
+      <div><label for=${`${id}-days`}>Valid for</label>
+        <select id=${`${id}-days`} class="field" onChange=${(event: Event) => setDays(typed(event))}>
+          ${lifetimes.map(([value, text]) => html`<option value=${value} selected=${value === days}>${text}</option>`)}
+        </select></div>
+    </div>
+    ${roleChoice(role, setRole)}
+    <${ProjectChoice} projects=${projects} chosen=${project} choose=${setProject} />
   <//>`;
 }

@@ -4,9 +4,9 @@ import { api } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { ProjectChoice } from "../frame/project-choice.ts";
 import { CodeBlock } from "../parts/code-block.ts";
-import { Dialog, useChange } from "../parts/dialog.ts";
+import { Confirm, Dialog } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
-import { notice, refusalNotice } from "../parts/notice.ts";
+import { notice } from "../parts/notice.ts";
 import { type Role, roleChoice } from "./role-choice.ts";
 
 interface AddUserProps {
@@ -21,15 +21,7 @@ export function AddUser({ user, onClose }: AddUserProps) {
   const [made, setMade] = useState<ReplyOf<"POST /v1/login-links"> | null>(null);
   const [project, setProject] = useState<string>();
   const projects = useList("GET /v1/projects", {}, "");
-  const { isBusy, refusal, carryOut } = useChange();
-  const onSubmit = async (event: SubmitEvent) => {
-    event.preventDefault();
-    setMade(
-      await carryOut(
-        api("POST /v1/login-links", user === undefined ? { role, project } : { user }),
-      ),
-    );
-  };
+  const act = () => api("POST /v1/login-links", user === undefined ? { role, project } : { user });
   if (made !== null) {
     // There is one login link per brick. Prefer the one for the brick that serves this page.
     const link = made.links.find((url) => url.startsWith(location.origin)) ?? made.links[0]!;
@@ -46,16 +38,10 @@ export function AddUser({ user, onClose }: AddUserProps) {
       </div>
     <//>`;
   }
-  return html`<${Dialog} title=${user === undefined ? "Add a user" : `Reset the password of ${user}`} onClose=${onClose}>
-    <form class="stack" onSubmit=${onSubmit}>
-      ${user === undefined && roleChoice(role, setRole)}
-      ${user === undefined && html`<${ProjectChoice} projects=${projects} chosen=${project} choose=${setProject} />`}
-      <p class="soft">You get a link. With it, ${user === undefined ? "the new user chooses a name and a" : `${user} chooses a new`} password.</p>
-      ${refusalNotice(refusal)}
-      <div class="actions">
-        <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button class="button main" disabled=${isBusy}>Create link</button>
-      </div>
-    </form>
+  return html`<${Confirm} title=${user === undefined ? "Add a user" : `Reset the password of ${user}`} verb="Create link" isDanger=${false}
+    act=${act} onDone=${setMade} onClose=${onClose}>
+    ${user === undefined && roleChoice(role, setRole)}
+    ${user === undefined && html`<${ProjectChoice} projects=${projects} chosen=${project} choose=${setProject} />`}
+    <p class="soft">You get a link. With it, ${user === undefined ? "the new user chooses a name and a" : `${user} chooses a new`} password.</p>
   <//>`;
 }

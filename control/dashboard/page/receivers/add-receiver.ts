@@ -1,9 +1,8 @@
 import { useId, useState } from "preact/hooks";
 import type { Receiver } from "../../../api/receivers/receiver-routes.ts";
 import { api } from "../cluster/api.ts";
-import { Dialog, useChange } from "../parts/dialog.ts";
+import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
-import { refusalNotice } from "../parts/notice.ts";
 
 export const kindTexts: Readonly<Record<Receiver["kind"], string>> = {
   slack: "Slack webhook",
@@ -38,13 +37,8 @@ function receiverIn({ name, url, ca, server, tls, to, from, user, password, ...f
 export function AddReceiver(props: { onDone: (text: string) => void; onClose: () => void }) {
   const { onDone, onClose } = props;
   const [form, setForm] = useState(emptyForm);
-  const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
-  const onSubmit = async (event: SubmitEvent) => {
-    event.preventDefault();
-    if (await carryOut(api("POST /v1/receivers", receiverIn(form))))
-      onDone(`${form.name} is added`);
-  };
+  const act = () => api("POST /v1/receivers", receiverIn(form));
   const control = (
     element: string,
     name: keyof Form,
@@ -70,20 +64,14 @@ export function AddReceiver(props: { onDone: (text: string) => void; onClose: ()
     field("password", "Password", { type: "password", autocomplete: "new-password" }),
     field("helo", "EHLO host", { placeholder: "the machine that sends" }),
   ];
-  return html`<${Dialog} title="Add a receiver" onClose=${onClose}>
-    <form class="stack" onSubmit=${onSubmit}>
-      <div class="two">
-        ${field("name", "Name", { required: true, placeholder: "ops" })}
-        ${choice("kind", "Kind", kindTexts)}
-        ${form.kind === "mail" ? mailFields() : field("url", "URL", { required: true, placeholder: "https://" })}
-        ${control("textarea", "ca", "CA certificate", { rows: 1, placeholder: "if it has a private CA" })}
-      </div>
-      <p class="hint">URLs and passwords are stored encrypted, and never shown again.</p>
-      ${refusalNotice(refusal)}
-      <div class="actions">
-        <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button class="button main" disabled=${isBusy}>Add</button>
-      </div>
-    </form>
+  return html`<${Confirm} title="Add a receiver" verb="Add" isDanger=${false}
+    act=${act} onDone=${() => onDone(`${form.name} is added`)} onClose=${onClose}>
+    <div class="two">
+      ${field("name", "Name", { required: true, placeholder: "ops" })}
+      ${choice("kind", "Kind", kindTexts)}
+      ${form.kind === "mail" ? mailFields() : field("url", "URL", { required: true, placeholder: "https://" })}
+      ${control("textarea", "ca", "CA certificate", { rows: 1, placeholder: "if it has a private CA" })}
+    </div>
+    <p class="hint">URLs and passwords are stored encrypted, and never shown again.</p>
   <//>`;
 }

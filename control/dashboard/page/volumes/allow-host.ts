@@ -5,9 +5,8 @@ import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { hasOnlyGrants, hostTitle, sortedHosts } from "../hosts/host-name.ts";
 import { addedHost, emptyHost, HostFields, hostFields } from "../hosts/new-host.ts";
-import { Dialog, useChange } from "../parts/dialog.ts";
+import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
-import { refusalNotice } from "../parts/notice.ts";
 
 /** Allows an existing or a new host to use a volume. */
 export function AllowHost({ volume, onClose }: { volume: string; onClose: () => void }) {
@@ -17,7 +16,6 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const [input, setInput] = useState(emptyHost);
   const [terms, setTerms] = useState({ exclusive: false, readOnly: false });
   const [trusted, trust] = useState<string>();
-  const { isBusy, refusal, carryOut } = useChange();
   if (hosts === null) return null;
   const known = hosts.ok
     ? hosts.value.filter(
@@ -28,13 +26,11 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const owner = known.find(({ name }) => name === chosen)?.project;
   const isForeign = owner !== undefined && owner !== live.volumes[volume]?.project;
   const hostProject = trusted === owner ? owner : undefined;
-  const onSubmit = async (event: SubmitEvent) => {
-    event.preventDefault();
-    const { name: to, chap } = isNew ? hostFields(input) : { name: chosen, chap: undefined };
-    const request = { name: volume, to, chap, hostProject, ...terms };
-    const reply = await carryOut(api("POST /v1/volumes/{name}/allow", request));
-    if (reply === null) return;
-    const made = isNew ? addedHost(input, reply.secret!) : null;
+  const { name: to, chap } = isNew ? hostFields(input) : { name: chosen, chap: undefined };
+  const act = () =>
+    api("POST /v1/volumes/{name}/allow", { name: volume, to, chap, hostProject, ...terms });
+  const onDone = ({ secret }: { secret?: string }) => {
+    const made = isNew ? addedHost(input, secret!) : null;
     const title = made?.user ?? hostTitle(known.find((host) => host.name === to)!);
     say(`${title} may use ${volume}`);
     if (made === null) onClose();
@@ -43,31 +39,25 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const term = (field: keyof typeof terms, text: string) => html`<label class="check">
     <input type="checkbox" checked=${terms[field]}
       onChange=${() => setTerms({ ...terms, [field]: !terms[field] })} /><span>${text}</span></label>`;
-  return html`<${Dialog} title=${`Allow a host to use ${volume}`} onClose=${onClose}>
-    <form class="stack" onSubmit=${onSubmit}>
-      ${
-        known.length > 0 &&
-        html`<div><label for="allow-host">Host</label>
-          <select id="allow-host" class="field"
-            onChange=${(event: Event) => choose(typed(event))}>
-            <option value="">A new host</option>
-            ${sortedHosts(known).map((host) => html`<option value=${host.name}>${hostTitle(host)}</option>`)}
-          </select></div>`
-      }
-      ${isNew && html`<${HostFields} input=${input} onInput=${setInput} />`}
-      ${term("exclusive", "Exclusive: no other host may use the volume")}
-      ${term("readOnly", "Read-only")}
-      ${
-        isForeign &&
-        html`<label class="check"><input type="checkbox" required checked=${trusted === owner}
-          onChange=${() => trust(trusted === owner ? undefined : owner)} />
-          <span>This host is of project ${owner}: give that project the volume's data</span></label>`
-      }
-      ${refusalNotice(refusal)}
-      <div class="actions">
-        <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button class="button main" disabled=${isBusy}>Allow</button>
-      </div>
-    </form>
+  return html`<${Confirm} title=${`Allow a host to use ${volume}`} verb="Allow" isDanger=${false}
+    act=${act} onDone=${onDone} onClose=${onClose}>
+    ${
+      known.length > 0 &&
+      html`<div><label for="allow-host">Host</label>
+        <select id="allow-host" class="field"
+          onChange=${(event: Event) => choose(typed(event))}>
+          <option value="">A new host</option>
+          ${sortedHosts(known).map((host) => html`<option value=${host.name}>${hostTitle(host)}</option>`)}
+        </select></div>`
+    }
+    ${isNew && html`<${HostFields} input=${input} onInput=${setInput} />`}
+    ${term("exclusive", "Exclusive: no other host may use the volume")}
+    ${term("readOnly", "Read-only")}
+    ${
+      isForeign &&
+      html`<label class="check"><input type="checkbox" required checked=${trusted === owner}
+        onChange=${() => trust(trusted === owner ? undefined : owner)} />
+        <span>This host is of project ${owner}: give that project the volume's data</span></label>`
+    }
   <//>`;
 }

@@ -1,0 +1,148 @@
+import assert from "node:assert/strict";
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import type { Browser, Page } from "playwright-core";
+import { GiB } from "../../brick/sizes.ts";
+import { RealCluster } from "../harness/real-cluster-io.ts";
+import { waitFor } from "../harness/wait-io.ts";
+import { desk, launchBrowser, visit } from "./browser-io.ts";
+
+/** Each form does to a real cluster what it shows: all of it, or after a refusal nothing. */
+
+const cluster = new RealCluster({ bricks: 1, restart: false, volumes: ["db:1GiB", "web:1GiB"] });
+let browser: Browser;
+let page: Page;
+
+const open = (path: string) => page.goto(`http://${cluster.api(1)}${path}`);
+const press = (name: string) => page.getByRole("button", { name, exact: true }).last().click();
+const field = (label: string) => page.getByLabel(label, { exact: true });
+const refused = () => page.locator("[role=alert] .notice").waitFor();
+const hostNames = async () =>
+  (await cluster.callApi("GET /v1/hosts")).items.map(({ name }) => name);
+
+async function save(): Promise<void> {
+  await press("Save");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+}
+
+before(async () => {
+  [browser] = await Promise.all([launchBrowser(), cluster.start()]);
+  ({ page } = await visit(browser, desk));
+  await page.goto(cluster.dashboardLink);
+  await page.getByText("owner", { exact: true }).waitFor();
+});
+after(async () => {
+  await browser?.close();
+  await cluster.dispose();
+});
+
+test("a volume that is refused for its host is made with the values of the second attempt", async () => {
+  await open("/create-volume");
+  await field("Name").fill("pay");
+  await page.getByLabel("A new host").check();
+  await field("Its name").fill("hr1");
+  await field("Its iSCSI name").fill("hr1");
+  await press("Create volume");
+  await refused();
+  await assert.rejects(cluster.callApi("GET /v1/volumes/{name}", { name: "pay" }), /not_found/);
+  await field("Its iSCSI name").fill("iqn.2026-11.Example:HR1");
+  await field("Size").fill("5");
+  await page.getByRole("checkbox", { name: /^Encrypt/ }).check();
+  await press("Create volume");
+  await page.getByText("Waiting for hr1").waitFor();
+  const made = await cluster.callApi("GET /v1/volumes/{name}", { name: "pay" });
+  assert.deepEqual(
+    [made.sizeBytes, made.encrypted, made.allowed.map(({ host }) => host)],
+    [5 * 1024 * GiB, true, ["iqn.2026-11.example:hr1"]],
+  );
+});
+
+test("a new host whose grant is refused is not kept for the next attempt", async () => {
+  await open("/volumes/pay");
+  await press("Allow host");
+  await field("Its name").fill("ex");
+  await field("Its iSCSI name").fill("iqn.2026-11.example:ex1");
+  await page.getByLabel("Exclusive").check();
+  await press("Allow");
+  await refused();
+  await field("Its iSCSI name").fill("iqn.2026-11.example:ex2");
+  await page.getByLabel("Exclusive").uncheck();
+  await press("Allow");
+  await page.getByText("The secret of ex is shown only now").waitFor();
+  assert.deepEqual(await hostNames(), ["iqn.2026-11.example:ex2", "iqn.2026-11.example:hr1"]);
+});
+
+test("switching on the journal makes no snapshot schedule", async () => {
+  await open("/volumes/web");
+  await press("Retention");
+  await field("Journal of recovery points").selectOption("6 hours");
+  await save();
+  const only = { volume: "web" };
+  assert.equal((await cluster.callApi("GET /v1/journals", only)).items.length, 1);
+  assert.deepEqual((await cluster.callApi("GET /v1/schedules", only)).items, []);
+});
+
+test("a typed time selects the snapshot before it, which the dialog names", async () => {
+  const take = (name: string) => cluster.callApi("POST /v1/snapshots", { name, volumes: ["db"] });
+  const { takenAt } = await take("good");
+  const goodMs = Date.parse(takenAt);
+  const typedMs = 1000 * Math.ceil((goodMs + 1100) / 1000);
+  await waitFor("the typed second to pass", () => Date.now() > typedMs + 1000);
+  await take("bad");
+  await open("/volumes/db");
+  const goTo = async (ms: number) => {
+    await field("Exact time").fill(new Date(ms).toISOString().slice(0, 19).replace(/:00$/, ""));
+    await press("Go to");
+  };
+  await goTo(goodMs - 86_400_000);
+  await page.getByText("There is no snapshot or recovery point from").waitFor();
+  assert.equal(await page.getByRole("button", { name: "Roll back db" }).count(), 0);
+  await goTo(typedMs);
+  await press("Roll back db");
+  const named = RegExp(`returns to snapshot good of \\w+, ${takenAt.slice(11, 19)}`);
+  assert.match(await page.getByRole("dialog").innerText(), named);
+});
+
+test("the form for a new snapshot schedule opens with the values that it would replace", async () => {
+  await cluster.callApi("POST /v1/schedules", { selector: {}, keep: { monthly: 60 } });
+  await open("/volumes");
+  await press("Schedule snapshots");
+  await field("Daily").fill("3");
+  await save();
+  const { items } = await cluster.callApi("GET /v1/schedules");
+  assert.deepEqual(items.find(({ selector }) => selector)?.keep, { daily: 3, monthly: 60 });
+});
+
+test("Never removes the schedule of its row, and is not offered where it would not end one", async () => {
+  const schedule = (repository: string, which: object) =>
+    cluster.callApi("POST /v1/backup-schedules", { ...which, repository, keep: { daily: 7 } });
+  for (const name of ["usb", "nas"]) {
+    const address = join(cluster.folder, name);
+    mkdirSync(address);
+    await cluster.callApi("POST /v1/repositories", { name, address });
+    await schedule(name, { volumes: ["db"] });
+  }
+  const change = async (row: RegExp) => {
+    await page.getByRole("row", { name: row }).getByRole("button").click();
+    await page.getByRole("button", { name: "Change schedule" }).click();
+  };
+  await open("/backups");
+  await change(/^db nas/);
+  await field("How often").selectOption("Never");
+  await save();
+  const { items } = await cluster.callApi("GET /v1/backup-schedules");
+  assert.deepEqual(
+    items.map(({ repository }) => repository),
+    ["usb"],
+  );
+
+  await cluster.callApi("POST /v1/volumes/{name}/label", { name: "web", set: { tier: "gold" } });
+  await schedule("usb", { selector: { label: "tier" } });
+  await open("/backups");
+  await change(/^web usb/);
+  await page.getByText("applies as well").waitFor();
+  assert.equal(await page.getByRole("option", { name: "Never" }).count(), 0);
+  await field("How often").selectOption("Every hour");
+  assert.equal(await field("Hourly").inputValue(), "24");
+});
