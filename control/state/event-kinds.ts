@@ -55,6 +55,7 @@ export const eventKinds = {
     "volume_resized",
     "volume_protected",
     "protection_ended",
+    "host_fenced",
     "copies_made",
     "pin_changed",
     "limits_changed",

@@ -101,6 +101,7 @@ const tenantKinds: ReadonlySet<string> = new Set<EventKind>([
   "key_destroyed",
   "backup_given_up",
   "protection_ended",
+  "host_fenced",
 ]);
 
 /** Tenants can cause events at will. Once they fill half the log, the busiest loses its own. */

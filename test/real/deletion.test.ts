@@ -101,7 +101,10 @@ test("an open session works again after its volume is deleted and undeleted", as
   await endisk(0, "volume", "undelete", "db-old");
   const read = await command(session, null);
   assert.ok(read.data.equals(written), read.sense);
+  // The deletion has asked it to log out, and a host that obeys that logs in again.
   await session.logout();
+  assert.match(await endisk(5, "volume", "delete", "db-old"), /has been away since/);
+  await endisk(0, "volume", "forget-host", "db-old", host);
 });
 
 test("a destroyed volume cannot be restored, and an ambiguous name destroys nothing", async () => {

@@ -196,12 +196,7 @@ const values: Record<string, string> = {
 };
 for (const argument of ["add", "move", "remove", "show"]
   .map((verb) => `host ${verb} NAME`)
-  .concat(
-    "volume allow HOST",
-    "volume deny HOST",
-    "volume forget-host HOST",
-    "volume forget-host HOST",
-  )) {
+  .concat("volume allow HOST", "volume deny HOST", "volume forget-host HOST")) {
   values[argument] = "iqn.2026-11.example:host";
 }
 

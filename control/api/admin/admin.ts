@@ -160,7 +160,9 @@ export class Admin {
     const reply = await act();
     if (this.#isBehind) await control.refresh();
     const warnings = eventsSince(control.events(), next - 1)
-      .filter(({ kind }) => kind === "protection_ended" || kind === "retention_shortened")
+      .filter(({ kind }) =>
+        ["protection_ended", "retention_shortened", "host_fenced"].includes(kind),
+      )
       .filter(({ by }) => by === this.requester.caller?.by)
       .filter(({ project }) => project === (this.project ?? project))
       .map(({ text }) => (this.project === undefined ? text : withoutRepositories(text)))

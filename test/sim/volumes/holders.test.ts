@@ -13,7 +13,6 @@ import { loginStatus } from "../../../iscsi/login/login-status.ts";
 import { testUnitReady } from "../../../iscsi/testing/initiator.ts";
 import { pingAfterIdleMs, pingAnswerMs, silenceMsMax } from "../../../iscsi/wire/limits.ts";
 import { type SimSite, TwoSites } from "../mirrors/testing/two-sites.ts";
-import { SimCluster, volumeName } from "../sim-cluster.ts";
 import {
   allow,
   connect,
@@ -22,7 +21,8 @@ import {
   oldHost,
   openSession,
   textWrite,
-} from "./testing/hosts.ts";
+} from "../rules/testing/hosts.ts";
+import { SimCluster, volumeName } from "../sim-cluster.ts";
 
 /** A host holds its volume until it says otherwise, and a forced command ends its session. */
 
@@ -184,6 +184,11 @@ for (const [fate, befall] of Object.entries(fates)) {
       await site.order((api) => taking.take(api, scene, true));
       await taking.reopen?.(scene);
       if (!isAway && !session.isEnded) session.post(...textWrite(0, "old"));
+      const { items } = await bern.call("GET /v1/events");
+      assert.ok(
+        items.some(({ text }) => text.endsWith(`forget-host ${name} ${host}\``)),
+        name,
+      );
       const logIn = () => connect(cluster, 1, host, name).logIn(null);
       assert.equal(await logIn(), loginStatus.removed, name);
       await sites.run(100);
