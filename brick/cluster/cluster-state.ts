@@ -31,6 +31,7 @@ import type { RestoreRecord } from "./records/restore.ts";
 import type { SecretRecord } from "./records/secret-record.ts";
 import type { SelectorSchedule } from "./records/selectors.ts";
 import type { ClusterSettings, RebalanceMode } from "./records/settings.ts";
+import type { ShrinkRecord } from "./records/shrinks.ts";
 import type { SiteRecord, SiteTokenRecord } from "./records/sites.ts";
 
 /**
@@ -93,6 +94,7 @@ export interface ClusterState extends SessionTables {
   readonly attachTokens: { readonly [id: string]: AttachTokenRecord };
   /** The results of checks for lost data. Absent if no loss was ever suspected. */
   readonly lossChecks?: LossChecksRecord;
+  readonly shrinks?: { readonly [uuid: string]: ShrinkRecord };
   readonly branchNext: number;
   /** The merges that shorten long chains of clones. Absent if none is in progress. */
   readonly flattenings?: readonly Flattening[];

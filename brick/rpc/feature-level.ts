@@ -53,7 +53,7 @@ export const ownLevels: FeatureLevels = {
     ["batch", levelOf.batches],
     ["bindApiToken", levelOf.boundTokens],
     ["noteSessions", levelOf.holders],
-    ["fenceHolders", levelOf.holders],
+    ["beginShrink", levelOf.holders],
     ["forgetHost", levelOf.holders],
     ["skipShards", levelOf.skippedShards],
     ["fenceSiteBricks", levelOf.siteFencing],

@@ -68,6 +68,7 @@ import { labelCommands } from "./volumes/label-commands.ts";
 import { limitCommands } from "./volumes/limit-commands.ts";
 import { withoutStaleKeys } from "./volumes/pending-keys.ts";
 import { pinCommands } from "./volumes/pin-commands.ts";
+import { shrinkCommands, withoutEndedShrinks } from "./volumes/shrink-commands.ts";
 import { volumeCommands } from "./volumes/volume-commands.ts";
 
 /**
@@ -179,6 +180,7 @@ const singleCommands = {
   ...settingsCommands,
   ...shardCommands,
   ...shareCommands,
+  ...shrinkCommands,
   ...siteCommands,
   ...snapshotCommands,
   ...unitCommands,
@@ -250,7 +252,7 @@ function finish(before: ClusterState, applied: Applied): Applied {
     return applied;
   }
   if (state === before) return applied;
-  const sound = withHoldersFollowing(before, withoutLostCopies(before, state));
+  const sound = withoutEndedShrinks(withHoldersFollowing(before, withoutLostCopies(before, state)));
   const tidy = before.snapshots === sound.snapshots ? sound : withoutUnusedRecords(sound);
   const writable = withBypasses(withSpareForWrites(tidy));
   const after = withoutUsedJoinTokens(afterPowerLoss(withShortage(before, writable)));

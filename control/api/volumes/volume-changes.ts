@@ -15,7 +15,7 @@ import type { Admin } from "../admin/admin.ts";
 import type { Step } from "../admin/one-change.ts";
 import { Refusal, refusalOf, replyOf, unwrap } from "../admin/refusal.ts";
 import type { Volume } from "../resources/cluster-resources.ts";
-import { fenceHolders } from "./volume-holders.ts";
+import { beginShrink } from "./volume-holders.ts";
 import { checkUse } from "./volume-use.ts";
 
 /** Volume operations that need more than one control-plane command. */
@@ -196,7 +196,7 @@ export async function resizeVolume(
       throw new Refusal(head.ok ? "conflict" : "unavailable", message);
     }
   }
-  await fenceHolders(admin, uuid);
+  await beginShrink(admin, uuid, sizeBytes);
   for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes; ) {
     // The volume may have left the caller's project since the request began.
     admin.volume(uuid);

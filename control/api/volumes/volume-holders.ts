@@ -1,4 +1,3 @@
-import { holdersOf } from "../../../brick/cluster/holders.ts";
 import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
@@ -8,13 +7,12 @@ import type { Volume } from "../resources/cluster-resources.ts";
 const fenceMsMax = 10_000;
 
 /** Ends the volume's sessions for good, and waits until none of their commands can take effect. */
-export async function fenceHolders(admin: Admin, uuid: string): Promise<void> {
+export async function beginShrink(admin: Admin, uuid: string, sizeBytes: number): Promise<void> {
   if (!hasFeature(admin.state, "holders")) return;
-  if (holdersOf(admin.state, uuid).length > 0) await admin.submit({ type: "fenceHolders", uuid });
-  // An earlier call may have begun the fence.
+  await admin.submit({ type: "beginShrink", uuid, sizeBytes });
   const { name } = await admin.freshVolume(uuid);
   if (await admin.node.volumes.units.settle(uuid, fenceMsMax)) return;
-  const message = `the sessions of volume ${name} have ended, but earlier commands may still be in flight; repeat the call`;
+  const message = `cannot shrink volume ${name} now: its sessions have ended, but not every brick has said so; try again`;
   throw new Refusal("unavailable", message);
 }
 

@@ -11,6 +11,7 @@ import { brickNumber, type CommandIn, leaderCommand, plainCommand } from "../com
 import { withMirror, withNewEpoch } from "../mirrors/mirror-rules.ts";
 import { withEach } from "../tables.ts";
 import { keysMax } from "../volumes/key-commands.ts";
+import { withShrinksFinished } from "../volumes/shrink-commands.ts";
 import { brickDown, removeBrick, setVoter } from "./brick-commands.ts";
 
 /**
@@ -36,7 +37,7 @@ type CommandOf<Type> = CommandIn<typeof forceCommands, Type>;
 function expelBricks(state: ClusterState, { bricks }: CommandOf<"expelBricks">): Applied {
   const left = bricks.filter((number) => !isRemoved(state, number));
   if (left.length === 0) return refuse(state, "no_change", "these bricks are removed already");
-  let after = state;
+  let after = withShrinksFinished(state);
   for (const number of left) {
     const brick = brickOf(after, number);
     if (brick === undefined) continue;

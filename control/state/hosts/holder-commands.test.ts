@@ -11,6 +11,7 @@ const host = "iqn.2026-11.example:host";
 /** Two sessions of Linux, which keeps an ISID while it reconnects. */
 const [first, second] = [`${host},i,0x00023d000001`, `${host},i,0x00023d000002`];
 const disk = uuid(100);
+const shrink = { type: "beginShrink", uuid: disk, sizeBytes: GiB / 2 } as const;
 const dayMs = 86_400_000;
 
 class Scene extends TestCluster {
@@ -73,7 +74,7 @@ test("a host's last logout ends the sessions that it had before a reboot, and a 
 test("a fenced session stays out however long it waits, until its host starts anew", () => {
   const scene = new Scene();
   scene.note(3, first, "open");
-  scene.ok({ type: "fenceHolders", uuid: disk });
+  scene.ok(shrink);
   scene.ok({ type: "advanceTime", toMs: 400 * dayMs });
   scene.note(3, first, "open");
   assert.deepEqual([scene.holders, scene.isBarred(first)], [[], true]);
@@ -90,7 +91,7 @@ test("a session may return to its undeleted volume, unless the data are replaced
   scene.ok(deletion(disk, dayMs));
   scene.ok({ type: "restoreVolume", uuid: disk, name: "disk" });
   assert.equal(scene.isBarred(first), false);
-  scene.ok({ type: "fenceHolders", uuid: disk });
+  scene.ok(shrink);
   assert.equal(scene.isBarred(first), true);
 });
 
@@ -111,9 +112,17 @@ test("forgetting a host ends its absence and its fence, but not a session that i
   scene.note(2, second, "open");
   scene.ok({ type: "forgetHost", uuid: disk, host });
   assert.deepEqual(scene.holders, ["2"]);
-  scene.ok({ type: "fenceHolders", uuid: disk });
+  scene.ok(shrink);
   scene.ok({ type: "forgetHost", uuid: disk, host });
   assert.equal(scene.isBarred(second), false);
+});
+
+test("a shrink that has failed is forgotten once a host uses the volume again", () => {
+  const scene = new Scene();
+  scene.ok(shrink);
+  assert.equal(scene.state.shrinks?.[disk]?.toBytes, shrink.sizeBytes);
+  scene.note(1, first, "open");
+  assert.equal(scene.state.shrinks, undefined);
 });
 
 function lower(t: TestContext, limit: { max: number }, max: number): void {

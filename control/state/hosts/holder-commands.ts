@@ -15,7 +15,6 @@ import { type Fill, fillsOf, fillTexts } from "../limits/shares.ts";
 import { looseHosts, tenantOf } from "../limits/usage.ts";
 import { volumeName } from "../values.ts";
 import { accessRule } from "./access.ts";
-import { withFence } from "./holder-fences.ts";
 import { isBarredFrom, isOrphaned, withoutOrphans } from "./orphans.ts";
 
 /** The commands that add and remove the holders of volumes (brick/cluster/holders.ts). */
@@ -38,8 +37,6 @@ export const holderCommands = {
     by: asker,
     changes: z.array(sessionChange).max(sessionChangesMax).readonly(),
   }),
-  /** Ends the sessions of a volume for good, before a shrink removes data. */
-  fenceHolders: plainCommand(fenceHolders, { uuid: id128 }),
   /** Records that a host has none of its old sessions with a volume any more. */
   forgetHost: plainCommand(forgetHost, { uuid: id128, host: z.string().max(255) }),
 };
@@ -134,14 +131,11 @@ export function holderRefusal(state: ClusterState, volume: VolumeRecord, port: s
   return `${texts.bound} is reached, with ${texts.figures}; ${texts.advice}`;
 }
 
-function fenceHolders(state: ClusterState, { uuid }: CommandOf<"fenceHolders">): Applied {
-  const volume = volumeByUuid(state, uuid);
-  return volume === undefined ? unknown(state, uuid) : done(withFence(state, volume));
-}
-
 function forgetHost(state: ClusterState, { uuid, host }: CommandOf<"forgetHost">): Applied {
   const volume = volumeByUuid(state, uuid);
-  if (volume === undefined) return unknown(state, uuid);
+  if (volume === undefined) {
+    return refuse(state, "unknown", `cannot forget ${host}: there is no volume ${uuid}`);
+  }
   const own = holdersOf(state, uuid).filter(({ port }) => isOfHost(port, host));
   const away = own.filter(({ awaySinceMs }) => awaySinceMs !== undefined);
   const after = withoutOrphans(
@@ -152,8 +146,4 @@ function forgetHost(state: ClusterState, { uuid, host }: CommandOf<"forgetHost">
   );
   if (away.length === 0) return done(after);
   return done({ ...after, holders: state.holders!.filter((holder) => !away.includes(holder)) });
-}
-
-function unknown(state: ClusterState, uuid: string): Applied {
-  return refuse(state, "unknown", `there is no volume ${uuid}, or it was deleted`);
 }

@@ -84,6 +84,7 @@ export const payers: {
   flattenings: "bounded",
   mirrors: "bounded",
   shards: "bounded",
+  shrinks: "bounded",
   backupSchedules: "closed",
   bricks: "closed",
   certificate: "closed",

@@ -80,6 +80,7 @@ function filtered(state: ClusterState, project: string): ClusterState {
     ...(state.selectorSchedules && { selectorSchedules }),
     journals: kept(state.journals, (_journal, uuid) => has(uuid)),
     ...(state.holders && { holders: state.holders.filter(({ uuid }) => has(uuid)) }),
+    ...(state.shrinks && { shrinks: kept(state.shrinks, (_shrink, uuid) => has(uuid)) }),
     orphans: state.orphans.filter(({ uuid }) => has(uuid)),
     // A shrink must know of the volume's mirror before it unmaps anything.
     mirrors: kept(state.mirrors, ({ members }) => members.some(({ uuid }) => has(uuid))),
@@ -96,7 +97,7 @@ const scopedCommands: ReadonlySet<string> = new Set([
   ...["deleteVolume", "restoreVolume", "destroyVolume", "rollbackVolume", "labelVolume"],
   ...["beginSnapshot", "deleteSnapshots", "lockSnapshot", "setSchedule", "setJournal"],
   ...["setInitiator", "removeInitiator", "allowVolume", "denyVolume", "openVolume"],
-  ...["fenceHolders", "forgetHost"],
+  ...["beginShrink", "forgetHost"],
   ...["addAttachToken", "useAttachToken", "setPassword", "endSession", "setSelectorSchedule"],
   "bindApiToken",
 ]);

@@ -508,7 +508,7 @@ const examples: Examples = {
     by: { brick: 1, boot: 1 },
     changes: [{ uuid: exampleVolume.uuid, port: `${host},i,0x00023d000001`, is }],
   })),
-  fenceHolders: [{ type: "fenceHolders", uuid: exampleVolume.uuid }],
+  beginShrink: [{ type: "beginShrink", uuid: exampleVolume.uuid, sizeBytes: 2 ** 20 }],
   forgetHost: [{ type: "forgetHost", uuid: exampleVolume.uuid, host }],
   openVolume: [{ type: "openVolume", name: exampleVolume.name, open: true }],
   allowLoopback: [{ type: "allowLoopback", name: exampleVolume.name }],

@@ -22,6 +22,7 @@ const sizeBytes = MiB;
 
 /** The routes that must wait between two commands, and why the first one does no harm alone. */
 const inSteps: Partial<Record<RouteName, string>> = {
+  "POST /v1/volumes/{name}/resize": "sessions end before a shrink unmaps, and it can be repeated",
   "POST /v1/backups/cancel": "the queue stops first, and no state refuses the rest",
 };
 

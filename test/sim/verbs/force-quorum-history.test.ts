@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { flattenFromCount } from "../../../brick/cluster/flattening.ts";
 import { newestRecoveryPoint } from "../../../brick/cluster/recovery-points.ts";
+import { MiB } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { KnownDisk } from "../engine/known-disk.ts";
 import { volumeName as name, SimCluster } from "../sim-cluster.ts";
@@ -123,5 +124,29 @@ for (const [what, { prepare, lose, open }] of Object.entries(returns)) {
     await cluster.at(2).api("POST /v1/force-quorum", { lost: [1], acceptLoss: true });
     const opened = new KnownDisk(cluster, (await open?.(cluster)) ?? name);
     assert.equal(await opened.readText(2, 1), "old");
+  });
+}
+
+for (const moment of ["before", "during"]) {
+  test(`a shrink's end is no zeros after a forced quorum, if Raft was cut ${moment} it`, async (t) => {
+    const cluster = await SimCluster.start({ bricks: 2, shardCount: 1 });
+    await cluster.disk.writeText(1, 100, "tail");
+    await cluster.run(1000);
+    const cut = () => cluster.lose(1, messageType.raft);
+    const volume = cluster.volumeAt(1)!;
+    const unmap = volume.unmap.bind(volume);
+    t.mock.method(volume, "unmap", (...range: Parameters<typeof unmap>) => {
+      cut();
+      return unmap(...range);
+    });
+    if (moment === "before") cut();
+    const request = { name, sizeBytes: MiB, shrink: true };
+    const shrinking = cluster.at(1).send("POST /v1/volumes/{name}/resize", request);
+    shrinking.catch(() => {});
+    await cluster.run(3000);
+    cluster.dismiss(1);
+    await cluster.at(2).api("POST /v1/force-quorum", { lost: [1], acceptLoss: true });
+    const expected = moment === "before" ? "tail" : "fault: out_of_range";
+    assert.equal(await cluster.disk.readText(2, 100), expected);
   });
 }
