@@ -4,6 +4,73 @@ import { inFile, type Mutant } from "./mutant.ts";
  * Each mutant loses a deleted volume or gives access to another owner's: docs/guides/volumes.md.
  */
 export const deletionMutants: readonly Mutant[] = [
+  {
+    name: "holders: the hosts of a dead brick are forgotten",
+    file: "control/state/hosts/holder-fences.ts",
+    text: "hasMoved(holder) ? []",
+    instead: "holder ? []",
+    caughtBy: ["test/sim/volumes/holders.test.ts"],
+  },
+  {
+    name: "holders: a silent host is forgotten",
+    file: "iscsi/connection.ts",
+    text: "closing === null && session?.loggingOut",
+    instead: "session?.loggingOut",
+    caughtBy: ["test/sim/volumes/holders.test.ts"],
+  },
+  {
+    name: "holders: a logout that the portal asked for ends a hold",
+    file: "iscsi/session/session.ts",
+    text: "session.portalGroup.drainDueMs === null",
+    instead: "true",
+    caughtBy: ["test/sim/volumes/holders.test.ts"],
+  },
+  {
+    name: "holders: a session returns to replaced data",
+    file: "control/state/hosts/orphans.ts",
+    text: "return orphan.isFenced === true;",
+    instead: "return false;",
+    caughtBy: ["test/sim/volumes/holders.test.ts"],
+  },
+  {
+    name: "holders: a session returns after a failback",
+    file: "control/state/hosts/holder-fences.ts",
+    text: "follows(after) && !follows(before)",
+    instead: "false",
+    caughtBy: ["test/sim/volumes/holders.test.ts"],
+  },
+  ...inFile("test/sim/volumes/holders.test.ts", [
+    {
+      name: "holders: a write does not wait for its holder",
+      file: "iscsi/session/paused-tasks.ts",
+      text: "nexus.hold?.isRecorded() === false",
+      instead: "false",
+      scenario: "a first session waits for its record, and one that changes its portal does not",
+    },
+    {
+      name: "holders: a new LUN makes a read-only grant writable",
+      file: "control/api/volumes/volume-access.ts",
+      text: "readOnly = old?.readOnly",
+      instead: "readOnly",
+      scenario: "a repeated allow keeps the terms that it does not name",
+    },
+  ]),
+  ...inFile("iscsi/session/session.test.ts", [
+    {
+      name: "holders: a write that the network held back lands",
+      file: "iscsi/session/paused-tasks.ts",
+      text: "!reads && session.probeTag !== null",
+      instead: "false",
+      scenario: "a write that comes after a long silence waits for the answer to a new ping",
+    },
+  ]),
+  {
+    name: "a forced quorum undoes a shrink that has unmapped",
+    file: "control/state/bricks/force-commands.ts",
+    text: "withShrinksFinished(state);",
+    instead: "state;",
+    caughtBy: ["test/sim/verbs/force-quorum-history.test.ts"],
+  },
   ...inFile("test/sim/verbs/verb-crash.test.ts", [
     {
       name: "the key of a deleted volume is destroyed at once",
@@ -34,9 +101,9 @@ export const deletionMutants: readonly Mutant[] = [
   ...inFile("control/state/volumes/deletion-commands.test.ts", [
     {
       name: "QEMU reconnects with a new ISID to the next volume",
-      file: "control/state/volumes/deletion-commands.ts",
-      text: "  return areRandom && initiatorNameOf(lostPort) === initiatorNameOf(port);",
-      instead: "  return areRandom && lostPort === port;",
+      file: "brick/cluster/holders.ts",
+      text: "holderPortOf(lostPort) === holderPortOf(port)",
+      instead: "false",
       scenario: "a new random ISID does not let a deleted volume's initiator reach its namesake",
     },
     {
