@@ -27,7 +27,7 @@ export const reportEveryMs = 50;
 export const reportBurst = 64;
 const retryMs = 250;
 /** Further ports of one host at one volume share one holder, which has only the host's name. */
-export const portsPerHostMax = 32;
+const portsPerHostMax = 32;
 
 interface HoldKeeperDeps {
   readonly clock: Clock;

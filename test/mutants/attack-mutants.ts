@@ -114,14 +114,14 @@ export const attackMutants: readonly Mutant[] = [
       file: "control/node/volume-users.ts",
       text: "length < pagePortsMax",
       instead: "length <= pagePortsMax",
-      scenario: "thousands of sessions of one host do not hide that of another, at level 1",
+      scenario: "thousands of sessions of one host do not hide that of another",
     },
     {
       name: "deceit: one host takes all orphans",
       file: "control/api/volumes/volume-use.ts",
       text: "a.turn - b.turn",
       instead: "0",
-      scenario: "thousands of sessions of one host do not hide that of another, at level 1",
+      scenario: "thousands of sessions of one host do not hide that of another",
     },
   ]),
   ...inFile("test/sim/backups/hostile-stores.test.ts", [

@@ -15,8 +15,8 @@ export const dataPathMutants: readonly Mutant[] = [
     {
       name: "a copy to another unit does not notice that its host has gone",
       file: "brick/volume/volume.ts",
-      text: "noticeNext, this.#connection)",
-      instead: "noticeNext)",
+      text: "isLost() || this.#connection?.isClosedByHost() === true",
+      instead: "isLost()",
       scenario: "a copy to another unit takes memory of the portal, and ends with its connection",
     },
   ]),

@@ -11,8 +11,8 @@ import { routes } from "../../../control/api/http/routes.ts";
 import { accessRule } from "../../../control/state/hosts/access.ts";
 import { isOrphaned } from "../../../control/state/hosts/orphans.ts";
 import { safeguardsOf } from "../../../control/state/volumes/safeguards.ts";
-import { holdVolume } from "../rules/testing/hosts.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { holdVolume } from "../testing/hold-volume.ts";
 import { exampleSites, examplesOf, independentRoutes, routeNames } from "../verbs/every-verb.ts";
 import { beginOperating } from "../verbs/operator.ts";
 
@@ -116,8 +116,8 @@ test("a change of access is refused only for the hosts that it would cut off", a
   assert.match(await refusal(deny, everyone), /used by \S+visitor \(1 session/);
 });
 
-for (const level of [1, 2]) {
-  test(`thousands of sessions of one host do not hide that of another, at level ${level}`, async () => {
+test("thousands of sessions of one host do not hide that of another", async () => {
+  for (const level of [1, 2]) {
     const levelsOf = () => ({ ...ownLevels, newest: level });
     const cluster = await SimCluster.start({ bricks: 1, copies: 1, shardCount: 1, levelsOf });
     const [name, port] = [volumeName, `${visitor},i,0x01`];
@@ -129,8 +129,8 @@ for (const level of [1, 2]) {
     await cluster.api("POST /v1/volumes/{name}/delete", { name, force: true });
     assert.ok(isOrphaned(cluster.state, port, name));
     assert.equal(isOrphaned(cluster.state, crowd.at(-1)!, name), level === 2);
-  });
-}
+  }
+});
 
 /** Two of these never share a name: it is a number, a random id, or refused when it is taken. */
 const uniquelyNamed =

@@ -16,13 +16,13 @@ import { type SimSite, TwoSites } from "../mirrors/testing/two-sites.ts";
 import {
   allow,
   connect,
-  holdVolume,
   nextHost,
   oldHost,
   openSession,
   textWrite,
 } from "../rules/testing/hosts.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
+import { holdVolume } from "../testing/hold-volume.ts";
 
 /** A host holds its volume until it says otherwise, and a forced command ends its session. */
 

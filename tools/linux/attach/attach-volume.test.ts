@@ -7,6 +7,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { realClock } from "../../../brick/platform/linux/platform-io.ts";
 import { attachTokenText, parseAttachToken } from "../../../control/api/attach-protocol.ts";
 import { attachingAt } from "../../../control/api/hosts/attaching.ts";
 import { multipathConfig } from "../../../control/api/hosts/multipath-config.ts";
@@ -81,11 +82,14 @@ test("a token gives one host access, and neither it nor the secret crosses the n
 
 test("a token takes a volume from no host that uses it at a loopback portal", async (t) => {
   const { stub, deps } = await scene(t);
-  const ports = ["iqn.2026-11.example:local,i,0x01"];
-  Object.assign(stub.node.calls, { request: async () => ({ ports }) });
+  Object.assign(stub.node.platform, { clock: realClock });
+  const [by, port] = [{ brick: 1, boot: 1 }, "iqn.2026-11.example:local,i,0x01"];
+  const note = (is: "open" | "loggedOut") =>
+    stub.cluster.ok({ type: "noteSessions", by, changes: [{ uuid: uuid(50), port, is }] });
+  note("open");
   const refusal = { exit: exitCode.conflict, message: /is used by \S+:local .* log out/ };
   await assert.rejects(getAccess(deps, "db"), refusal);
-  ports.length = 0;
+  note("loggedOut");
   await getAccess(deps, "db");
 });
 

@@ -12,8 +12,8 @@ import { emptyClusterState } from "../../../../control/state/cluster-machine.ts"
 import { patiently } from "../../engine/scene.ts";
 import { BrickStopped, type EventOwner, SimClock } from "../../platform/sim-clock.ts";
 import { SimSiteNetwork } from "../../platform/sim-site-network.ts";
-import { holdVolume } from "../../rules/testing/hosts.ts";
 import { SimCluster, type SimClusterOptions, slowScrub } from "../../sim-cluster.ts";
+import { holdVolume } from "../../testing/hold-volume.ts";
 import { apiAt } from "../../testing/sim-api.ts";
 
 const waitMsMax = 180_000;

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { targetNameOf } from "../../../../brick/logical-unit/target-name.ts";
 import { Prng } from "../../../../brick/platform/prng.ts";
 import type { BrickNumber } from "../../../../brick/sizes.ts";
-import type { Hold } from "../../../../brick/volume/holds.ts";
 import type { InputOf } from "../../../../control/api/client/api-call.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { followAuthority } from "../../../../iscsi/follow-authority.ts";
@@ -86,11 +85,6 @@ export async function openSession(
   assert.equal(await session.logIn(secret), 0);
   assert.equal(await session.run(testUnitReady), "6/29/00");
   return session;
-}
-
-/** Makes the port a holder, as a login does, without a session. */
-export function holdVolume(node: BrickNode, uuid: string, initiatorPort: string): Hold {
-  return node.holds.begin({ uuid, initiatorPort, name: undefined }, () => {});
 }
 
 const portals = new WeakMap<BrickNode, { group: PortalGroup; sessionCount: number }>();
