@@ -55,6 +55,8 @@ export interface RunDeps {
    * before the backup is published.
    */
   confirm(): Promise<boolean>;
+  /** The backup's final sequence number, since others may have been taken during the run. */
+  sequence?(): Promise<number>;
   /** Aborts the run. The next run can reuse the data uploaded so far. */
   readonly signal: AbortSignal;
   /** Reports bytes backed up, bytes to back up in total, and compressed bytes uploaded. */
@@ -187,7 +189,8 @@ class BackupRun {
   async #publish(top: Entry, lookedMs: number): Promise<NamedBackup | null> {
     const { repository, random } = this.#deps;
     const { objects } = repository;
-    const record = { ...this.#record(top), lookedMs: Math.floor(lookedMs) };
+    const sequence = (await this.#deps.sequence?.()) ?? this.#about.sequence;
+    const record = { ...this.#record(top), sequence, lookedMs: Math.floor(lookedMs) };
     const { backup, isNew, doubtful } = await repository.publish(record, this.#lists, random(4));
     if (isNew && !(await repository.isInTime(backup))) {
       await unlessDenied(objects.remove([backup.name]));

@@ -1,4 +1,9 @@
-import { type KeepRule, retainedBy, type WithGrace } from "../cluster/records/keep-rule.ts";
+import {
+  type Aged,
+  type KeepRule,
+  retainedBy,
+  type WithGrace,
+} from "../cluster/records/keep-rule.ts";
 import { backupIdOf, backupsFolder, locksFolder, type NamedBackup } from "./backup-record.ts";
 import type { Repository } from "./repository.ts";
 import { repositoryFileName, scriptName } from "./repository-file.ts";
@@ -13,10 +18,17 @@ const reserveMs = 3 * 24 * 3_600_000;
 /** No lock can be shortened, so a reservation trusts a store's date only this far ahead. */
 const storeAheadMsMax = 30 * 24 * 3_600_000;
 
-/** Complete backups, newest first; damaged records are left out. */
-export async function listBackups(repository: Repository): Promise<NamedBackup[]> {
-  const backups = await repository.backups();
-  return backups
+/**
+ * Complete backups, newest first; damaged records are left out. Those of an `earlier` list are
+ * taken over, and not read again.
+ */
+export async function listBackups(
+  repository: Repository,
+  earlier: readonly NamedBackup[] = [],
+): Promise<NamedBackup[]> {
+  const names = new Set(earlier.map(({ name }) => name));
+  const others = await repository.backups((name) => !names.has(name));
+  return [...earlier, ...others]
     .flatMap(({ name, record }) => (record === null ? [] : [{ name, record }]))
     .sort((a, b) => b.record.snapshot.takenMs - a.record.snapshot.takenMs);
 }
@@ -132,6 +144,8 @@ export interface Retention extends WithGrace {
   readonly keep: KeepRule;
   /** The cluster's time. */
   readonly nowMs?: number;
+  /** The cluster's date. */
+  readonly dateMs?: number;
   /** What the cluster knows of each volume's backups, by uuid. Nothing else expires. */
   readonly known?: { readonly [uuid: string]: KnownSeries };
   /** The id of the selector schedule that has this rule. Absent for one that names volumes. */
@@ -161,10 +175,21 @@ export async function expireBackups(
   const expired = [...series.values()].flatMap((backups) => expiredAmong(backups, retention));
   if (expired.length === 0) return;
   const locks = await lockObjects(repository);
-  const nowMs = await storeNowOrEarlierMs(repository.objects);
-  const free = expired.filter(({ name }) => (locks.get(name)?.untilMs ?? 0) <= nowMs);
+  const storeMs = await storeNowOrEarlierMs(repository.objects);
+  const free = expired.filter((backup) => {
+    const untilMs = locks.get(backup.name)?.untilMs;
+    return untilMs === undefined || untilMs <= Math.min(storeMs, reachedMs(backup, retention));
+  });
   const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
   await unlessLocked(repository.objects.remove(names));
+}
+
+/**
+ * The date that has certainly come. A store's clock may be ahead, and a folder's is that of a
+ * brick. So the cluster's date must agree that a lock has ended, and so must the backup's age.
+ */
+function reachedMs({ takenMs, clusterMs }: Aged, { nowMs = 0, dateMs = Infinity }: Retention) {
+  return clusterMs === undefined ? dateMs : Math.min(dateMs, takenMs + nowMs - clusterMs);
 }
 
 export function backupsOf(listed: readonly NamedBackup[], clusterId: string, uuid: string) {

@@ -116,8 +116,9 @@ test("a selector's run marks its backups, and expires them by that schedule's re
   scene.takeSnapshotOf(scene.beginRun([red], { scheduled: true, schedule }));
   await scene.pass(minute);
   const kept = { clusterId: scene.state.clusterId, uuids: [red], keep, schedule, used: [] };
+  const { clusterTimeMs: nowMs, wallTimeMs: dateMs } = scene.state;
   assert.deepEqual([marks, scene.expired.length], [[schedule], 1]);
-  assert.partialDeepStrictEqual(scene.expired[0], kept);
+  assert.partialDeepStrictEqual(scene.expired[0], { ...kept, nowMs, dateMs });
 });
 
 test("a failed backup is retried with exponential backoff", async () => {

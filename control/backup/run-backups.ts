@@ -319,10 +319,10 @@ export class BackupRunner {
     if (retention === undefined || access === null) return;
     try {
       const used = [...backupsInUse(state(), repository.id).keys()];
-      const { clusterId, clusterTimeMs: nowMs } = state();
+      const { clusterId, clusterTimeMs: nowMs, wallTimeMs: dateMs } = state();
       const known = seriesAfter(state(), run, done);
       const uuids = retention.uuids.filter((uuid) => uuid in known);
-      await worker.expire(access, { ...retention, clusterId, uuids, known, nowMs, used });
+      await worker.expire(access, { ...retention, clusterId, uuids, known, nowMs, dateMs, used });
     } catch (error) {
       // The next backup retries, and some repositories forbid deletes on purpose.
       const why = storeFaultText(error, repository.address, this.#deps.self);

@@ -4,6 +4,8 @@ import type { Clock } from "../../platform/platform.ts";
 import { MiB } from "../../sizes.ts";
 import { backupIdOf, backupsFolder } from "../backup-record.ts";
 import { backUpVolume } from "../backup-run.ts";
+import { expireBackups, listBackups, lockBackup } from "../retention.ts";
+import type { KnownSeries } from "../series.ts";
 import type { BackupStore } from "../store/backup-store.ts";
 import { MemoryServers } from "../store/testing/memory-servers.ts";
 import { BackupScene, beginScene, MemoryVolume } from "../testing/backup-scene.ts";
@@ -116,4 +118,67 @@ test("a running restore follows new credentials to other servers", async () => {
   const opened = await worker.open({ ...access, secretAccessKey: "new" }, backupIdOf(name));
   const [grain] = await opened.read(0, 1);
   assert.ok(Buffer.isBuffer(grain) && grain.equals(snapshot.grains.get(0)!), "grain 0 is wrong");
+});
+
+const [hourMs, dayMs] = [3_600_000, 86_400_000];
+
+/** Backs a volume up, and applies `daily=1`, as a cluster that remembers `newest` does. */
+async function scheduledScene() {
+  const scene = new BackupScene();
+  await scene.create(true);
+  const { worker, access } = workerOn(scene.store, scene.clock, scene);
+  const volume = new MemoryVolume(1, MiB);
+  const { name, uuid } = volume;
+  const backUp = async (newest?: KnownSeries["newest"], meanwhile = async () => {}) => {
+    const about = scene.about(volume);
+    const { id, takenMs } = about.snapshot;
+    const known = { firstSequence: 0, newest, unrecorded: [id] };
+    const data = volume.snapshot().since(null);
+    const look: typeof data.look = (...asked) => meanwhile().then(() => data.look(...asked));
+    const volumes = [{ name, uuid, base: "", known, source: { ...data, look } }];
+    const { backups } = await worker.run(access, { ...about, ...unwatched, volumes });
+    const made = { snapshot: id, takenMs };
+    const after = { firstSequence: backups[0]!.firstSequence ?? 0, newest: made, unrecorded: [] };
+    const rule = { keep: { daily: 1 }, used: [], known: { [uuid]: after } };
+    await worker.expire(access, { clusterId: about.clusterId, uuids: [uuid], ...rule });
+    scene.wallMs += hourMs;
+    return made;
+  };
+  return { backUp, left: async () => (await worker.list(access)).map(({ snapshot }) => snapshot) };
+}
+
+test("a copy of the cluster expires no backup whose run its own runs have overtaken", async () => {
+  const { backUp, left } = await scheduledScene();
+  const common = await backUp();
+  let ofCopy = common;
+  const slow = await backUp(common, async () => {
+    for (let count = 0; count < 2; count += 1) ofCopy = await backUp(ofCopy);
+  });
+  const last = await backUp(ofCopy);
+  assert.deepEqual(await left(), [last.snapshot, ofCopy.snapshot, slow.snapshot]);
+});
+
+test("a locked backup expires only once the store, the cluster and its age agree", async () => {
+  const cases = [
+    ["the store's clock is ahead", { store: 20, date: 5, age: 5 }, 2],
+    ["every clock is ahead", { store: 20, date: 20, age: 5 }, 2],
+    ["the cluster's clocks are ahead", { store: 5, date: 20, age: 20 }, 2],
+    ["the lock has ended", { store: 20, date: 20, age: 20 }, 1],
+    ["the store's clock is ahead, at level 1", { store: 20, date: 5, age: null }, 2],
+    ["the lock has ended, at level 1", { store: 20, date: 20, age: null }, 1],
+  ] as const;
+  for (const [what, days, leftCount] of cases) {
+    const { scene, deps, volume, snapshot, repository } = await beginScene();
+    const about = scene.about(volume);
+    const { clusterId, snapshot: first } = about;
+    const aged = { ...about, snapshot: { ...first, ...(days.age && { clusterMs: hourMs }) } };
+    const { name } = await backUpVolume(deps, aged, snapshot.since(null), null);
+    await backUpVolume(deps, scene.about(volume), snapshot.since(null), null);
+    await lockBackup(repository, name, first.takenMs + 10 * dayMs);
+    scene.wallMs += days.store * dayMs;
+    const nowMs = hourMs + (days.age ?? 0) * dayMs;
+    const rule = { keep: { daily: 1 }, used: [], nowMs, dateMs: first.takenMs + days.date * dayMs };
+    await expireBackups(repository, { clusterId, uuids: [volume.uuid] }, rule);
+    assert.equal((await listBackups(repository)).length, leftCount, what);
+  }
 });

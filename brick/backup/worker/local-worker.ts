@@ -45,8 +45,9 @@ import { type OnTrouble, placeKey, StoreTroubles } from "./store-troubles.ts";
 interface RunRepository {
   readonly repository: Repository;
   readonly known: KnownBlocks;
-  /** The backups that the repository had when the run began. */
-  readonly listed: readonly NamedBackup[];
+  /** The backups that the run has found in the repository, and when it last looked. */
+  listed: readonly NamedBackup[];
+  listedMs: number;
 }
 
 export interface LocalWorkerDeps {
@@ -64,6 +65,11 @@ export interface LocalWorkerDeps {
 /** The window over which the reported speed is measured. */
 const speedMs = 10_000;
 const readersMax = 16;
+/**
+ * A copy of the cluster notices a backup only if it gets the highest number, or that of the copy's
+ * newest. So the number is chosen from a list that is much younger than a schedule's period.
+ */
+const listedMsMax = 60_000;
 /** How long a backup counts as unreadable unasked. Short, since an accepted loss relies on it. */
 const unreadableMs = 1000;
 const reserveEveryMs = 12 * 3_600_000;
@@ -203,8 +209,9 @@ export class LocalWorker implements BackupWorker {
       const known = await this.#openKnown(access);
       const backups: MadeBackup[] = [];
       let sentBytes = 0;
-      // Listed once, because a listing reads every record, and a run may have 64 volumes.
-      const opened = { repository, known, listed: await listBackups(repository) };
+      const listedMs = this.#deps.clock.nowMs();
+      // The volumes share the list, because it reads every record, and a run may have 64 volumes.
+      const opened = { repository, known, listed: await listBackups(repository), listedMs };
       for (const volume of run.volumes) {
         const before = sentBytes;
         const backup = await this.#backup(access, opened, run, volume, (bytes) => {
@@ -245,24 +252,26 @@ export class LocalWorker implements BackupWorker {
 
   async #backup(
     access: RepositoryAccess,
-    { repository, known, listed }: RunRepository,
+    opened: RunRepository,
     run: BackupRun,
     wanted: VolumeToBackUp,
     sent: (bytes: number) => number,
   ): Promise<NamedBackup> {
     const { clock, random } = this.#deps;
+    const { repository, known } = opened;
     const { uuid, name, project, labels, base, source, takenMs = run.snapshot.takenMs } = wanted;
     const { clusterId, isScheduled, schedule, signal } = run;
     const snapshot = { ...run.snapshot, takenMs };
-    const earlier = listed.filter(({ record }) => record.volume.uuid === uuid);
-    const found = earlier.find(({ record }) => record.digest === base) ?? null;
+    const earlier = () => opened.listed.filter(({ record }) => record.volume.uuid === uuid);
+    const found = earlier().find(({ record }) => record.digest === base) ?? null;
     // Read again, since it may have been deleted and pruned while other volumes were backed up.
     const older = found && (await unlessDamagedBackup(() => repository.backup(found.name)));
     if (base !== "" && older === null) {
       this.#note(access, "damage", `the previous backup of ${name} is gone from ${access.address}`);
     }
-    const last = earlier.reduce((most, { record }) => Math.max(most, record.sequence), 0);
-    const sequence = Math.max(last + 1, wanted.known?.firstSequence ?? 0);
+    const least = Math.max(1, wanted.known?.firstSequence ?? 0);
+    const next = () =>
+      earlier().reduce((most, it) => Math.max(most, it.record.sequence + 1), least);
     const speed = new Speed(clock);
     const deps = {
       repository,
@@ -271,13 +280,20 @@ export class LocalWorker implements BackupWorker {
       random,
       signal,
       confirm: () => run.confirm(),
+      sequence: async () => {
+        if (clock.nowMs() - opened.listedMs > listedMsMax) {
+          opened.listedMs = clock.nowMs();
+          opened.listed = await listBackups(repository, opened.listed);
+        }
+        return next();
+      },
       progress: (doneBytes: number, totalBytes: number, sentBytes: number) => {
         const progress = progressOf(doneBytes, totalBytes - doneBytes, speed.after(doneBytes));
         run.report({ uuid, progress, sentBytes: sent(sentBytes) });
       },
     };
     const volume = { name, uuid, project, labels };
-    const about = { volume, clusterId, snapshot, isScheduled, schedule, sequence };
+    const about = { volume, clusterId, snapshot, isScheduled, schedule, sequence: next() };
     return backUpVolume(deps, about, source, older);
   }
 
