@@ -5,7 +5,6 @@ import type { Command } from "../commands.ts";
 import { exampleCommands, exampleVolume } from "../testing/any-command.ts";
 import { by, green, red, SnapshotScene } from "../testing/snapshot-scene.ts";
 import { deletion, exampleRepository, TestCluster, uuid } from "../testing/test-cluster.ts";
-import { deletedMax } from "../volumes/deletion-commands.ts";
 
 const scope = "lab";
 const [ours, theirs] = ["iqn.2026-12.example:ours", "iqn.2026-12.example:theirs"];
@@ -104,19 +103,6 @@ test("a project cannot open a volume, widen every shard, or act for another proj
   assert.equal(scene.state.volumes.blue!.project, scope);
   scene.ok({ type: "changeProject", name: scope, volumesMax: 2 });
   assert.equal(scene.refused({ ...creation, name: "x", uuid: uuid(7), scope }), "quota_exceeded");
-});
-
-test("a project cannot push out others' deleted volumes", () => {
-  const scene = twoProjects();
-  scene.ok(deletion(green, 1000));
-  for (let at = 0; at < deletedMax; at += 1) {
-    scene.ok({ ...creation, uuid: uuid(2000 + at), project: scope });
-    scene.ok(deletion(uuid(2000 + at), 1000));
-  }
-  assert.deepEqual(
-    [green in scene.state.deleted, uuid(2000) in scene.state.deleted],
-    [true, false],
-  );
 });
 
 test("a project that has taken a host's name gets no other volume unless an admin names it", () => {

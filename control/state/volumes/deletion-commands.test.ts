@@ -216,25 +216,29 @@ test("after a deleted volume is destroyed for space, the next is spared until GC
   assert.deepEqual(due(cluster.state, 16 * minute), [], "there is space");
 });
 
-test("beyond the limit of deleted volumes, the oldest is destroyed", () => {
-  const cluster = withDisk();
-  cluster.ok(deletion(disk, 1000));
-  for (let number = 1; number <= deletedMax; number += 1) {
-    create(cluster, "short-lived", 1000 + number);
-    cluster.ok(deletion(uuid(1000 + number), 1000));
+test("only level 1 destroys the oldest of many deleted volumes, and all expire in turn", () => {
+  for (const level of [1, 2]) {
+    const cluster = new TestCluster(3, 4, 1, 0, level);
+    for (let number = 0; number <= deletedMax; number += 1) {
+      create(cluster, "short-lived", 1000 + number);
+      cluster.ok(deletion(uuid(1000 + number), 1000));
+    }
+    assert.equal(uuid(1000) in cluster.state.deleted, level === 2);
+    cluster.wait(1000);
+    const round = () => destructionsDue(cluster.state, cluster.state.clusterTimeMs, 0);
+    assert.ok(round().length < 100);
+    while (round().length > 0) for (const command of round()) cluster.ok(command);
+    assert.deepEqual(cluster.state.deleted, {});
   }
-  const kept = Object.keys(cluster.state.deleted!);
-  assert.equal(kept.length, deletedMax);
-  assert.equal(kept.includes(disk), false);
 });
 
-test("many deleted volumes push out none of another Kubernetes namespace or Proxmox guest", () => {
+test("at level 1, deleted volumes push out none of another namespace or guest", () => {
   const namings = [
     (owner: number) => ({ name: "claim", labels: { "kubernetes/namespace": `team-${owner}` } }),
     (owner: number) => ({ name: `fast.vm-${owner}-disk-0`, project: "fast" }),
   ];
   for (const namingOf of namings) {
-    const cluster = new TestCluster(3);
+    const cluster = new TestCluster(3, 4, 1, 0, 1);
     cluster.ok({ type: "createProject", name: "fast" });
     for (let number = 0; number <= deletedMax; number += 1) {
       const fields = {

@@ -20,6 +20,7 @@ import {
   yieldingVolumes,
 } from "../../../brick/cluster/space-freed.ts";
 import { oldestOfBusiest } from "../../../brick/rpc/eviction.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { restoreObstacle } from "../backups/restore-commands.ts";
 import { areWritesHeldUp, isShortageCertain, isShortOfSpace } from "../bricks/free-space.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
@@ -54,8 +55,10 @@ import { takenName, withVolume } from "./volume-commands.ts";
 
 /** How long a deleted volume can be restored by default. */
 export const keepDeletedMs = 24 * 3_600_000;
-/** The most deleted volumes kept. Beyond this the oldest are destroyed, to keep the state small. */
+/** Feature level 1 destroys the deleted volumes beyond this number. */
 export const deletedMax = 1024;
+/** The most expired volumes that the leader destroys in one round, as each copies the table. */
+const expiredAtOnce = 16;
 
 const keepDeletedMsMax = 365 * 24 * 3_600_000;
 /** The most iSCSI sessions that are remembered for one deleted volume. */
@@ -128,6 +131,8 @@ function deleteVolume(state: ClusterState, command: CommandOf<"deleteVolume">): 
     ...(unattended && { unattended }),
   };
   const deleted = { ...state.deleted, [uuid]: record };
+  // The limit on volumes counts deleted ones, and so bounds the table without destroying any.
+  if (hasFeature(state, "keptHistory")) return done({ ...after, deleted });
   return done(withoutSurplus({ ...after, deleted }));
 }
 
@@ -330,7 +335,7 @@ function oldestFirst(deleted: readonly DeletedVolume[]): DeletedVolume[] {
 }
 
 /**
- * The deleted volumes to destroy now: all that have expired, or else the oldest if writes would
+ * The deleted volumes to destroy now: some that have expired, or else the oldest if writes would
  * fail for lack of space. Each step doubles the number destroyed, because hundreds of volumes may
  * be too small to help. `shortSinceMs` is the cluster time since which `areWritesHeldUp` has held.
  */
@@ -343,7 +348,8 @@ export function destructionsDue(
     ({ expiresMs }) => expiresMs <= nowMs,
   );
   if (expired.length > 0) {
-    return expired.map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "expired" }));
+    const some = expired.slice(0, expiredAtOnce);
+    return some.map(({ uuid }) => ({ type: "destroyVolume", uuid, why: "expired" }));
   }
   if (!areWritesHeldUp(state) || yieldingBases(state).length > 0) return [];
   if (!isShortageCertain(state, shortSinceMs, nowMs)) return [];
