@@ -51,3 +51,17 @@ test("a new leader waits briefly for a second date, unless it is the only brick"
   clock.noteDate(2, trueMs, 0);
   assert.ok(clock.isDateKnown(0));
 });
+
+test("clocks that boot in 1970 decide nothing, however many they are", () => {
+  const cases = [
+    [[-trueMs], -7 * dayMs],
+    [[-trueMs, -trueMs, -trueMs], -7 * dayMs],
+    [[-trueMs, -trueMs, 0], 0],
+    [[0, -trueMs, -trueMs], 0],
+  ] as const;
+  for (const [skews, expectedMs] of cases) {
+    assert.equal(errorMs(clockAfterOutage(), [...skews], 1000), expectedMs, `${skews}`);
+  }
+  const fresh = new ClusterClock(1, () => [1], { atMs: 1, dateMs: 0, nowMs: 0, isAlone: true });
+  assert.equal(fresh.dateMs(0, dayMs), dayMs, "a cluster that never had a date follows them");
+});

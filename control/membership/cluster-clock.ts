@@ -21,6 +21,11 @@ const dateLifeMs = 5000;
 /** Dates this close agree. The leader's is then the best, since no network has delayed it. */
 export const dateSlackMs = 3000;
 
+/** Whether a date is that of a clock which was never set, as after a boot without a battery. */
+export function isUnsetDate(wallMs: number): boolean {
+  return wallMs < Date.UTC(2020, 0);
+}
+
 interface Beginning {
   /** The cluster's time and date by its last command. */
   readonly atMs: number;
@@ -94,7 +99,7 @@ export class ClusterClock {
   /** The cluster's date. `wallMs` is the leader's own. */
   dateMs(nowMs: number, wallMs: number): number {
     const others = [...this.#dates.values()].filter(({ heardMs }) => nowMs - heardMs < dateLifeMs);
-    if (others.length === 0) return wallMs;
+    if (others.length === 0 && !isUnsetDate(wallMs)) return wallMs;
     const dates = [wallMs, ...others.map(({ offsetMs }) => nowMs + offsetMs)];
     const medianMs = medianDateMs(dates, nowMs + this.#agreedOffsetMs);
     this.#agreedOffsetMs = medianMs - nowMs;
@@ -102,9 +107,14 @@ export class ClusterClock {
   }
 }
 
-/** If two dates are in the middle, the earlier one counts, unless it lies before `reachedMs`. */
+/**
+ * If two dates are in the middle, the earlier one counts, unless it lies before `reachedMs`. Once
+ * the cluster has had a date, clocks that are not set do not count.
+ */
 export function medianDateMs(dates: readonly number[], reachedMs: number): number {
-  const sorted = dates.toSorted((a, b) => a - b);
+  const counted = dates.filter((dateMs) => !isUnsetDate(dateMs) || isUnsetDate(reachedMs));
+  if (counted.length === 0) return reachedMs;
+  const sorted = counted.toSorted((a, b) => a - b);
   const earlyMs = sorted[(sorted.length - 1) >> 1]!;
   return earlyMs >= reachedMs - dateSlackMs ? earlyMs : sorted[sorted.length >> 1]!;
 }

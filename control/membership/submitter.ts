@@ -17,6 +17,7 @@ import {
   encodeEnvelope,
 } from "../state/commands.ts";
 import { submitWindowMax } from "../state/replicated-machine.ts";
+import { isUnsetDate } from "./cluster-clock.ts";
 import type { Proposals } from "./proposals.ts";
 
 /** A command times out after this long without an answer from a leader, its outcome unknown. */
@@ -198,7 +199,9 @@ export class Submitter {
     command: Command,
     by?: string,
   ): Promise<CommandResult | null> {
-    const dateMs = this.#deps.dateMs() ?? this.#deps.platform.clock.wallMs();
+    const ownMs = this.#deps.platform.clock.wallMs();
+    // With a date of 0, the state goes on from its own.
+    const dateMs = this.#deps.dateMs() ?? (isUnsetDate(ownMs) ? 0 : ownMs);
     const wallMs = Math.max(0, Math.floor(dateMs));
     const leader = this.#deps.self.brick;
     const asked = by === undefined ? {} : { by };

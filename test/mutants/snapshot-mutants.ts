@@ -95,8 +95,8 @@ export const snapshotMutants: readonly Mutant[] = [
     {
       name: "history: the leader's date alone counts",
       file: "control/membership/cluster-clock.ts",
-      text: "if (others.length === 0) return wallMs;",
-      instead: "if (others.length >= 0) return wallMs;",
+      text: "others.length === 0 &&",
+      instead: "others.length >= 0 &&",
       scenario: "no kind of history ends early, whatever happens",
     },
     {

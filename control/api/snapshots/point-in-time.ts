@@ -257,7 +257,8 @@ function pointIn(
 
 async function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number) {
   const isAfter = (nowMs: number) => atMs > nowMs + clockSlackMs;
-  if (isAfter(admin.wallMs()) && isAfter(await admin.agreedWallMs(atMs))) {
+  const knownMs = Math.max(admin.wallMs(), admin.state.wallTimeMs);
+  if (isAfter(knownMs) && isAfter(await admin.agreedWallMs(atMs))) {
     const message = `volume ${name} cannot go to ${timeOf(atMs)}: that time is in the future`;
     throw new Refusal("invalid", message);
   }

@@ -129,6 +129,17 @@ const causes: Record<string, (scene: Scene) => Promise<void>> = {
     for (const days of [1, 1, 1, -4]) await passDay(cluster, days * dayMs);
     await cluster.run(tidyMs);
   },
+  async "a power cut after which every clock says 1970"({ cluster }) {
+    const { wallTimeMs } = cluster.state;
+    cluster.stepWallClocks(-wallTimeMs);
+    await cluster.reboot(...cluster.bricks);
+    await passDay(cluster, 0);
+    const { date } = await cluster.api("GET /v1/date");
+    assert.ok(Date.parse(date) >= wallTimeMs - 1000, date);
+    await cluster.api("POST /v1/volumes/{name}/clone", { name, as: "unset", at: date });
+    await cluster.api("POST /v1/volumes/{name}/delete", { name: "unset", now: true });
+    cluster.stepWallClocks(wallTimeMs);
+  },
   async "a shorter retention, and a journal that is turned off"({ cluster }) {
     await setSchedules(cluster, { daily: 1 });
     await cluster.api("POST /v1/volumes/{name}/journal", { name });
