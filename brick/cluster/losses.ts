@@ -48,6 +48,11 @@ export function presentLosses(state: ClusterState, volume: VolumeRecord) {
   });
 }
 
+/** Whether a shard of the volume has lost more than it could list, which may be in the volume. */
+export function mayHaveUnlistedLoss(state: ClusterState, { shards }: VolumeRecord): boolean {
+  return shards.some((shard) => lossChecksOf(state).shards[shard]?.loss?.isPartial);
+}
+
 /** Whether every brick that may hold records of the shard is gone for good. */
 export function isShardLost(state: ClusterState, shard: ShardRecord): boolean {
   if (!isGone(state, shard.primary)) return false;

@@ -50,9 +50,17 @@ const codesOf = (facts: HealthInput) =>
 test("each condition of a mirror has its state and its problem", () => {
   const lossy = { link: { ...newLinkCounts(), lossShare: 0.4 } };
   const fec = { ...inMode("network-sync"), isProtected: true };
+  const withLoss = (isPartial: boolean) => {
+    const facts = withMirror(secondary);
+    const loss = { chunks: 1, branches: [], isPartial, sinceMs: wallMs };
+    const shard = facts.state.volumes["disk0"]!.shards[0]!;
+    return withState(facts, { lossChecks: { round: 1, shards: { [shard]: { round: 1, loss } } } });
+  };
   const cases: [HealthInput, state: string, code?: string][] = [
     [withMirror({}, {}), "ok"],
     [withMirror(secondary), "ok"],
+    [withLoss(false), "ok"],
+    [withLoss(true), "damaged"],
     [withMirror(fec, {}), "ok"],
     [withMirror({ ...fec, syncedMs: wallMs - 700_000 }), "ok"],
     [withMirror({ members: [{ ...member, bookmark: voidBookmark }] }, {}), "resyncing"],

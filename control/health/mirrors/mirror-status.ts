@@ -1,5 +1,5 @@
 import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
-import { presentLosses } from "../../../brick/cluster/losses.ts";
+import { mayHaveUnlistedLoss, presentLosses } from "../../../brick/cluster/losses.ts";
 import {
   isSynchronous,
   type MirrorMember,
@@ -81,7 +81,7 @@ function mirrorView(facts: MirrorFacts, record: MirrorRecord, report?: MirrorRep
     },
     fault: report?.fault || undefined,
   };
-  return { ...view, state: stateOf(record, view) };
+  return { ...view, state: stateOf(state, record, view) };
 }
 
 function memberView(
@@ -102,7 +102,11 @@ function memberView(
   };
 }
 
-function stateOf(record: MirrorRecord, view: Omit<Mirror, "state">): Mirror["state"] {
+function stateOf(
+  state: ClusterState,
+  record: MirrorRecord,
+  view: Omit<Mirror, "state">,
+): Mirror["state"] {
   if (record.task !== null) return pendingStates[record.task];
   if (record.isSplitBrain) return "split brain";
   if (record.role === "fenced") return "fenced";
@@ -122,6 +126,8 @@ function stateOf(record: MirrorRecord, view: Omit<Mirror, "state">): Mirror["sta
     record.role === "secondary" && record.members.some(({ bookmark }) => bookmark);
   const isResyncing = view.resync !== undefined || !record.isConsistent || record.isRefilling;
   if (isResyncing || isDue || hasOwnWrites) return "resyncing";
+  const volumes = record.members.flatMap(({ uuid }) => volumeByUuid(state, uuid) ?? []);
+  if (volumes.some((volume) => mayHaveUnlistedLoss(state, volume))) return "damaged";
   return view.volumes.some(({ lostBytes }) => lostBytes) ? "damaged" : "ok";
 }
 
