@@ -38,6 +38,7 @@ const levelOf = {
   keptHistory: 2,
   batches: 2,
   boundTokens: 2,
+  datedProjects: 2,
 } as const;
 
 export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {

@@ -7,6 +7,8 @@ import { bytesPerSecondMin, type IoLimits } from "./io-limits.ts";
  */
 export interface ProjectRecord {
   readonly name: string;
+  /** Tells it from an earlier project of that name. Absent if it was made at feature level 1. */
+  readonly createdMs?: number;
   /** The most that the sizes of its volumes may add up to, whatever is written to them. */
   readonly provisionedBytesMax?: number;
   readonly volumesMax?: number;

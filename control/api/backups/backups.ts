@@ -288,21 +288,26 @@ async function addedBytes(
 /** A project can read what is restored into it. Returns why that needs a decision, or null. */
 function projectDoubt(
   { state, requester }: Admin,
-  { clusterId, uuid }: FoundBackup,
+  { clusterId, uuid, takenMs }: FoundBackup,
   project: string,
 ): string | null {
   const original = keptVolume(state, uuid);
   if (original !== undefined && original.project !== project) {
     return `volume ${original.name} has left that project since`;
   }
-  if (own(state.projects, project) === undefined) {
+  const present = own(state.projects, project);
+  if (present === undefined) {
     const isAdmin = requester.caller?.role === "admin";
     return isAdmin ? null : "that does not exist, and only an admin can create it";
   }
   const { users, tokens, links } = state.accounts;
   const accounts = [users, tokens, links].flatMap(Object.values<Owned>);
-  if (clusterId === state.clusterId || accounts.every((it) => it.project !== project)) return null;
-  return "the backup is from another cluster, and the project of that name here has users or tokens";
+  if (accounts.every((it) => it.project !== project)) return null;
+  if (clusterId !== state.clusterId) {
+    return "the backup is from another cluster, and the project of that name here has users or tokens";
+  }
+  if (takenMs >= (present.createdMs ?? 0)) return null;
+  return "the backup is older than the project of that name, which has users or tokens";
 }
 
 /** A tenant can reuse a destroyed volume's uuid, so its volume counts only for its own backups. */

@@ -67,7 +67,8 @@ export const projectRoutes = {
 export function projectViews(state: ClusterState): Project[] {
   const usage = usageByProject(state);
   return Object.values(state.projects).map((record) => {
-    const { contributions: _given, averagedMs: _averaged, usedBytes = 0, ...settings } = record;
+    const { contributions: _given, averagedMs: _averaged, createdMs: _created, ...rest } = record;
+    const { usedBytes = 0, ...settings } = rest;
     return {
       ...settings,
       ...(usage.get(record.name) ?? noUsage),

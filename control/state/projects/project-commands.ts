@@ -7,6 +7,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import type { Owned, ProjectRecord } from "../../../brick/cluster/records/projects.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { TiB } from "../../../brick/sizes.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
 import {
@@ -98,11 +99,11 @@ function createProject(state: ClusterState, command: CommandOf<"createProject">)
   const { name } = command;
   const [known, project] = [own(state.projects, name), withSettings({ name }, command)];
   if (known !== undefined) {
-    const { usedBytes: _used, contributions: _given, averagedMs: _averaged, ...settings } = known;
-    const code = isDeepStrictEqual(settings, project) ? "no_change" : "taken";
+    const code = isDeepStrictEqual(withSettings({ name }, known), project) ? "no_change" : "taken";
     return refuse(state, code, `cannot create project ${name}: it exists; choose another name`);
   }
-  return withContributions(state, project);
+  const date = hasFeature(state, "datedProjects") && { createdMs: state.wallTimeMs };
+  return withContributions(state, { ...project, ...date });
 }
 
 function changeProject(state: ClusterState, command: CommandOf<"changeProject">): Applied {

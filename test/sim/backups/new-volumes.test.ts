@@ -50,6 +50,7 @@ test("a later volume is backed up, listed and restored with its project and labe
   assert.deepEqual([await list({ label: "tier=tin" }), await list({ project: "lab" })], [[], []]);
   const [found] = await list({ project: "shop", label: "tier=gold" });
   const from = { repository, backup: found!.id };
+  await api("POST /v1/api-tokens", { name: "csi", role: "operator", project: "shop" });
   const same = await api(restore, { ...from, as: "same" });
   assert.deepEqual([same.project, same.labels], ["shop", labels]);
   const bare = await api(restore, { ...from, as: "bare", project: null, labels: {} });
@@ -70,7 +71,14 @@ test("a restore creates a missing project, and gives no data to one that may be 
   assert.deepEqual(await orphans(), []);
   await api("POST /v1/deleted-volumes/{volume}/destroy", { volume: claim.name });
   assert.equal((await orphans()).length, 1);
-  await api("POST /v1/projects/{name}/delete", { name: "shop" });
+  const shop = { name: "shop" };
+  const token = { name: "csi", role: "operator", project: "shop" } as const;
+  await api("POST /v1/projects/{name}/delete", shop);
+  await api("POST /v1/projects", shop);
+  await api("POST /v1/api-tokens", token);
+  await assert.rejects(api(restore, from), /older than the project of that name/);
+  await api("POST /v1/api-tokens/{name}/remove", { name: token.name });
+  await api("POST /v1/projects/{name}/delete", shop);
   stored!.clusterId = "e".repeat(32);
   assert.deepEqual(await orphans(), []);
   const refused = await cluster.world.complete(operatorOf({})(restore, from));
@@ -78,7 +86,7 @@ test("a restore creates a missing project, and gives no data to one that may be 
   await assert.rejects(api(restore, { ...from, as: "disk0" }), /disk0/);
   assert.deepEqual(cluster.state.projects, {});
   assert.equal((await api(restore, from)).project, "shop");
-  await api("POST /v1/api-tokens", { name: "csi", role: "operator", project: "shop" });
+  await api("POST /v1/api-tokens", token);
   await assert.rejects(api(restore, { ...from, as: "more" }), /from another cluster/);
   assert.equal((await api(restore, { ...from, as: "more", project: "shop" })).project, "shop");
 });
