@@ -9,6 +9,7 @@ import type { JoinDetails } from "./api.ts";
 import { startApiServer } from "./api-server-io.ts";
 import { joiningAt } from "./bricks/joining.ts";
 import { replyBytesMax } from "./call-limits.ts";
+import { dryRunAt } from "./client/api-call.ts";
 import { apiClient } from "./client/api-client-io.ts";
 import { sendWithSecret } from "./client/http-client-io.ts";
 import { checkJoin, joinCluster } from "./client/join-client-io.ts";
@@ -208,6 +209,20 @@ test("a change goes to the next brick only if the first has certainly done nothi
       await loseQuorum();
       assert.ok((await apiClient(options)("POST /v1/volumes", disk1)).ok);
       assert.equal(other.submitted.length, 1);
+    }),
+  );
+});
+
+test("a dry run that gets no answer goes to the next brick, and is never in doubt", async (t) => {
+  await withServer((first, failing) =>
+    withServer(async (second, other) => {
+      other.hasQuorum = false;
+      const deadline = new AbortController();
+      t.mock.method(AbortSignal, "timeout", () => deadline.signal, { times: 1 });
+      failing.node.control.refresh = () => new Promise(() => deadline.abort());
+      const api = apiClient({ addresses: [first, second], secret });
+      const reply = await dryRunAt(api, "POST /v1/volumes/{name}/delete", { name: "absent" });
+      assert.match(reply.ok ? "" : reply.fault.message, /^no quorum(?!.*carried out)/is);
     }),
   );
 });

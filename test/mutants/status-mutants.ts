@@ -101,8 +101,8 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "loss: a brick is removed without a look at its chunks",
       file: "control/api/bricks/brick-removal.ts",
-      text: "  if (lost && !acceptLoss) await refuseLoss(admin, number);\n",
-      instead: "",
+      text: "lost ? await riskOfLoss",
+      instead: "false ? await riskOfLoss",
       scenario: "the brick with the only good copy is removed only with --accept-loss",
     },
     {

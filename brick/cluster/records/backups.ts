@@ -94,6 +94,8 @@ export interface BackedUpRecord {
   readonly isNoBase?: true;
   /** The last time that history had forked, and the series begun then (brick/backup/series.ts). */
   readonly fork?: { readonly foundMs: number; readonly firstSequence: number };
+  /** The schedules that have made backups here: a selector's id, or "" if one names the volume. */
+  readonly madeBy?: readonly string[];
 }
 
 /** A volume whose last backup run to a repository failed. */

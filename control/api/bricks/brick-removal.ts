@@ -30,9 +30,15 @@ export async function removeBrick(
   admin: Admin,
   { number, lost, acceptLoss }: { number: number; lost: boolean; acceptLoss: boolean },
 ): Promise<void> {
-  if (lost && !acceptLoss) await refuseLoss(admin, number);
+  const risk = lost ? await riskOfLoss(admin, number, acceptLoss) : null;
+  if (risk !== null && !acceptLoss) {
+    const again = risk.isFinal ? "" : "try again later, ";
+    const advice = `start it once more, ${again}or accept the loss with --accept-loss`;
+    throw new Refusal("conflict", `cannot remove brick ${number}: ${risk.why}; ${advice}`);
+  }
   const drained = await isDrained(admin, number);
   await admin.submit({ type: "removeBrick", number, drained, force: lost, acceptLoss });
+  if (risk !== null) admin.warnings.push(`data may be lost with brick ${number}: ${risk.why}`);
 }
 
 /** Whether every shard has a primary and was found fully replicated since the drain began. */
@@ -48,28 +54,21 @@ async function isDrained(admin: Admin, number: number): Promise<boolean> {
 }
 
 /**
- * Refuses the removal if the brick has the last copy of a chunk. The cluster state has only the
- * locations of map shards, so the bricks are asked about chunks.
+ * Says why the brick may have the last copy of a chunk, or returns null. The cluster state has only
+ * the locations of map shards, so the bricks are asked about chunks.
  */
-async function refuseLoss(admin: Admin, number: number): Promise<void> {
+async function riskOfLoss(admin: Admin, number: number, acceptLoss: boolean) {
   const { control, platform } = admin.node;
   await admin.fresh();
-  const removal = { type: "removeBrick", number, drained: false, force: true } as const;
-  for (
-    const endMs = platform.clock.nowMs() + countedMsMax;
-    ;
-    await pauseFor(platform.clock, pollEveryMs)
-  ) {
+  const removal = { type: "removeBrick", number, drained: false, force: true, acceptLoss } as const;
+  const endMs = platform.clock.nowMs() + (acceptLoss ? 0 : countedMsMax);
+  for (; ; await pauseFor(platform.clock, pollEveryMs)) {
     const state = control.state();
     const brick = brickOf(state, number);
     // Skip this check if the removal would be refused anyway, since that error is more helpful.
-    if (isReachable(brick) || !previewCommand(state, removal).ok) return;
-    if (brick!.spare || brick!.status === "joining") return;
+    if (isReachable(brick) || !previewCommand(state, removal).ok) return null;
+    if (brick!.spare || brick!.status === "joining") return null;
     const risk = removalRisk({ state, stats: await admin.stats() }, number);
-    if (risk === null) return;
-    if (!risk.isFinal && platform.clock.nowMs() < endMs) continue;
-    const again = risk.isFinal ? "" : "try again later, ";
-    const advice = `start it once more, ${again}or accept the loss with --accept-loss`;
-    throw new Refusal("conflict", `cannot remove brick ${number}: ${risk.why}; ${advice}`);
+    if (risk === null || risk.isFinal || platform.clock.nowMs() >= endMs) return risk;
   }
 }

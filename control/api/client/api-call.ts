@@ -33,6 +33,8 @@ export interface ApiRequest {
   readonly path: string;
   /** JSON text; empty for a GET. */
   readonly body: string;
+  /** It changes nothing, so it can be sent again. */
+  readonly isDryRun?: boolean;
 }
 
 export type Send = (request: ApiRequest) => Promise<AdminReply<unknown>>;
@@ -88,7 +90,8 @@ function requestOf(route: RouteName, fields: object): ApiRequest {
     return text;
   });
   const others = Object.fromEntries(rest);
-  if (method === "POST") return { route, method, path, body: JSON.stringify(others) };
+  const isDryRun = others.dryRun === true;
+  if (method === "POST") return { route, method, path, body: JSON.stringify(others), isDryRun };
   const query = rest.size === 0 ? "" : `?${new URLSearchParams(others)}`;
   return { route, method, path: `${path}${query}`, body: "" };
 }

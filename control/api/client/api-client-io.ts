@@ -122,6 +122,7 @@ export function linkOf(request: ApiRequest, { address, isQuick }: Turn, deadline
     isSent = true;
   };
   const unanswered = (error: unknown): Attempt => {
+    if (request.isDryRun) return errorText(error);
     if (!isSent || !isChange(route)) return errorText(error);
     const why = `${address}: ${whyUnreached(error)}`;
     return faultReply("unavailable", uncertainText(why, route));

@@ -53,7 +53,12 @@ export class Trial {
 
   submit(command: Command, by?: string): CommandResult {
     const cluster = this.states?.after ?? this.#presentState();
-    const payload = encodeEnvelope({ id: null, timeMs: 0, ...(by && { by }), command });
+    const payload = encodeEnvelope({
+      id: null,
+      timeMs: 0,
+      ...(by !== undefined && { by }),
+      command,
+    });
     const decoded = decodeEnvelope(payload);
     if (!decoded.ok) {
       const { fault } = decoded;

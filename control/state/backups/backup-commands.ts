@@ -443,7 +443,12 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
       const fork = firstSequence
         ? { foundMs: state.wallTimeMs, firstSequence }
         : newestBackup(state, uuid, repository)?.fork;
-      const more = { ...(isNoBase && { isNoBase }), ...(fork && { fork }) };
+      const madeBy = schedulesAfter(state, run, uuid);
+      const more = {
+        ...(isNoBase && { isNoBase }),
+        ...(fork && { fork }),
+        ...(madeBy && { madeBy }),
+      };
       return { uuid, repository, snapshot, digest, takenMs, ...more };
     },
   );
@@ -452,6 +457,17 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
   const backedUp = [...others, ...newest];
   const noted = taken && backups.length === 0 ? withAbandoned(state, run) : state;
   return done(withoutIdleSnapshots(state, { ...noted, backupRuns, backedUp, backupsGivenUp }));
+}
+
+/** How many schedules the record of a volume's newest backup remembers. */
+const madeByMax = 4;
+
+/** A schedule that is removed and set again expires its old backups, and must warn of that. */
+function schedulesAfter(state: ClusterState, run: BackupRunRecord, uuid: string) {
+  const known = newestBackup(state, uuid, run.repository)?.madeBy;
+  if (!run.scheduled || !hasFeature(state, "keptHistory")) return known;
+  const { schedule = "" } = run;
+  return [...(known ?? []).filter((other) => other !== schedule), schedule].slice(-madeByMax);
 }
 
 /** A later run must not take what this one has stored for the work of a copy of the cluster. */
@@ -471,9 +487,10 @@ function noteBackupGone(state: ClusterState, command: CommandOf<"noteBackupGone"
   if (others.length === state.backedUp.length) {
     return refuse(state, "no_change", `the backup of snapshot ${snapshot} is not the newest`);
   }
-  const { fork } = newestBackup(state, uuid, repository)!;
+  const { fork, madeBy } = newestBackup(state, uuid, repository)!;
+  const lasting = { ...(fork && { fork }), ...(madeBy && { madeBy }) };
   const backedUp =
-    older === null ? others : [...others, { uuid, repository, ...older, ...(fork && { fork }) }];
+    older === null ? others : [...others, { uuid, repository, ...older, ...lasting }];
   return done(withoutIdleSnapshots(state, { ...state, backedUp }));
 }
 

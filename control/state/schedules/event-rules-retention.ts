@@ -10,7 +10,7 @@ import type { Command } from "../commands.ts";
 import { counted } from "../counted-text.ts";
 import type { EventDraft } from "../events.ts";
 import { volumesText } from "../snapshots/event-rules-snapshots.ts";
-import { selectorScheduleById } from "./coverage.ts";
+import { selectedVolumes, selectorScheduleById } from "./coverage.ts";
 import { snapshotsExpired, snapshotsInGrace } from "./expiry.ts";
 import { selectorId } from "./selector-commands.ts";
 
@@ -31,13 +31,22 @@ export function retentionEvents(
         (old) => old.repository === repository && old.uuids.some((uuid) => uuids.includes(uuid)),
       );
       const [loss] = replaced.flatMap(({ keep }) => backupLoss(keep, rule?.keep, when) ?? []);
-      return onVolumes(after, uuids, loss);
+      const added = uuids.filter((uuid) => !replaced.some((old) => old.uuids.includes(uuid)));
+      const resumed = backedUpBy(before, "", repository, added);
+      return [
+        ...onVolumes(after, uuids, loss),
+        ...onVolumes(after, resumed, resumedLoss(resumed, rule?.keep, when)),
+      ];
     }
     case "setSelectorSchedule": {
       const { selector, keep, backup } = command;
-      const old = selectorScheduleById(before, selectorId(selector), backup?.repository);
-      const loss = backup ? backupLoss(old?.keep, keep, when) : snapshotLoss(before, after, when);
-      return warning(selectorText(selector), selector.project, loss);
+      const warn = (loss?: string) => warning(selectorText(selector), selector.project, loss);
+      if (backup === undefined) return warn(snapshotLoss(before, after, when));
+      const id = selectorId(selector);
+      const old = selectorScheduleById(before, id, backup.repository);
+      if (old !== undefined) return warn(backupLoss(old.keep, keep, when));
+      const selected = selectedVolumes(after, selector).map(({ uuid }) => uuid);
+      return warn(resumedLoss(backedUpBy(before, id, backup.repository, selected), keep, when));
     }
     case "setJournal": {
       const { uuid, journal } = command;
@@ -70,7 +79,22 @@ function backupLoss(old: KeepRule | undefined, next: KeepRule | null | undefined
   return `the backups that only ${keepText(old)} keeps may expire ${when}; to keep them, set that again`;
 }
 
+/** Those of the volumes that this schedule has backed up to the repository before. */
+function backedUpBy(state: ClusterState, schedule: string, id: string, uuids: readonly string[]) {
+  const wanted = new Set(uuids);
+  return state.backedUp
+    .filter(({ repository, madeBy }) => repository === id && madeBy?.includes(schedule))
+    .flatMap(({ uuid }) => (wanted.has(uuid) ? uuid : []));
+}
+
+/** A removed schedule leaves its backups, but no rule to compare the new one with. */
+function resumedLoss(uuids: readonly string[], keep: KeepRule | null | undefined, when: string) {
+  if (uuids.length === 0 || !keep) return undefined;
+  return `the backups that this schedule made earlier and ${keepText(keep)} does not keep may expire ${when}`;
+}
+
 function onVolumes(state: ClusterState, uuids: readonly string[], loss?: string): EventDraft[] {
+  if (loss === undefined) return [];
   const [project, ...others] = new Set(uuids.map((uuid) => keptVolume(state, uuid)?.project));
   return warning(volumesText(state, uuids), others.length === 0 ? project : undefined, loss);
 }

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { recoveryPointCount } from "../../../brick/cluster/recovery-points.ts";
 import { isTrimDue, recoveryPointsDue } from "../../planning/journal-planner.ts";
 import { red, SnapshotScene } from "../testing/snapshot-scene.ts";
+import { lossesBetween } from "../volumes/change-losses.ts";
 import { retentionEvents } from "./event-rules-retention.ts";
 import { snapshotsExpired } from "./expiry.ts";
 import { retentionGraceMs as graceMs } from "./grace.ts";
@@ -93,4 +94,11 @@ test("the warning says how many snapshots a shorter retention will delete, and w
   scene.ok(schedule(1));
   const [event] = retentionEvents(before, scene.state, schedule(1));
   assert.match(event!.text, RegExp(`3 snapshots in 1 d, back to ${before.snapshots[0]!.name}$`));
+});
+
+test("a dry run counts the recovery points of a journal that is turned off after a day", () => {
+  const scene = new Scene();
+  const before = scene.state;
+  scene.ok(journal(0));
+  assert.match(lossesBetween(before, scene.state).join(), /^\d recovery points of volume red/);
 });

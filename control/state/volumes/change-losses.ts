@@ -211,13 +211,18 @@ function snapshotLosses(before: ClusterState, after: ClusterState): Loss[] {
 }
 
 function journalLosses(before: ClusterState, after: ClusterState): Loss[] {
-  return Object.entries(before.journals).map(([uuid, { lines }]) => {
-    if (after.journals[uuid]?.lines === lines) return false;
-    const left = new Set(recoveryPointsOf(after, uuid).map(({ generation }) => generation));
+  return Object.entries(before.journals).map(([uuid, old]) => {
+    const now = after.journals[uuid];
+    // A journal that is turned off keeps its recovery points for a grace period.
+    const isEnding = old.windowMs > 0 && now?.windowMs === 0;
+    if (now?.lines === old.lines && !isEnding) return false;
+    const lasting = isEnding ? [] : recoveryPointsOf(after, uuid);
+    const left = new Set(lasting.map(({ generation }) => generation));
     const gone = recoveryPointsOf(before, uuid).filter(({ generation }) => !left.has(generation));
     if (gone.length === 0) return false;
     const what = `${counted(gone.length, "recovery point")} of ${volumesText(before, [uuid])}`;
-    return `${what} ${isAre(gone.length)} deleted, back to ${timeText(1000 * gone[0]!.wallS)}`;
+    const when = isEnding ? " after the grace period" : "";
+    return `${what} ${isAre(gone.length)} deleted${when}, back to ${timeText(1000 * gone[0]!.wallS)}`;
   });
 }
 

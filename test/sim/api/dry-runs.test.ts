@@ -77,6 +77,12 @@ test("a dry run shows the rule that a schedule would replace", async () => {
     await losses("POST /v1/backup-schedules", { ...schedule, keep }),
     /label tier to \S+ \(every .*, monthly=60\) is replaced by every .*, daily=7\nthe retention/,
   );
+  // A holder of the cluster secret need not give a name.
+  const nameless = apiAs({ role: "admin", by: "", account: null, session: null });
+  assert.match(
+    await losses("POST /v1/backup-schedules", { ...schedule, keep }, nameless),
+    /shorter/,
+  );
 });
 
 test("a dry run refuses to delete a locked backup, and a value of dryRun that is no flag", async () => {

@@ -193,6 +193,9 @@ test("single-copy data is unavailable while its brick is down, and lost on remov
   );
 
   await cluster.addVolume("whole", "2".repeat(32));
+  const removal = { number: holder!, lost: true, acceptLoss: true, dryRun: true };
+  const foreseen = await cluster.at(other!).api("POST /v1/bricks/{number}/remove", removal);
+  assert.match(JSON.stringify(foreseen), /"losses":.*it has the only copy of some data.*"events"/);
   await cluster
     .at(other!)
     .api("POST /v1/bricks/{number}/remove", { number: holder!, lost: true, acceptLoss: true });

@@ -62,7 +62,7 @@ export function change<Name extends RouteName>(route: Name, fields: InputOf<Name
   };
 }
 
-const send = apiOver(async ({ method, path, body }) => {
+const send = apiOver(async ({ method, path, body, isDryRun }) => {
   try {
     const signal = AbortSignal.timeout(timeoutMs);
     const headers = { ...sessionHeaders(), "content-type": "application/json" };
@@ -73,8 +73,8 @@ const send = apiOver(async ({ method, path, body }) => {
     for (const text of warningsIn(answer)) warn(text);
     return answer;
   } catch {
-    const isChange = method === "POST" && JSON.parse(body).dryRun !== true;
-    const doubt = isChange ? "; it may still have carried out the change" : "";
+    const doubt =
+      method === "POST" && !isDryRun ? "; it may still have carried out the change" : "";
     const message = `this brick does not answer${doubt}`;
     return { ok: false, fault: { code: "unavailable", message } };
   }
