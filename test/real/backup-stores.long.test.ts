@@ -12,8 +12,10 @@ import { MiB } from "../../brick/sizes.ts";
 import { endProcess } from "../harness/end-process-io.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
 import {
+  narrowKey,
   type RunningStore,
   startGarage,
+  startMinio,
   startSeaweed,
   storeKey,
   untilDone,
@@ -57,6 +59,21 @@ async function openStores(): Promise<void> {
     places.set(name, [...where, "--credentials-file", at("s3.txt")]);
   }
   await untilDone(() => clientOf("seaweed").call({ method: "PUT", key: "" }));
+  await openMinio();
+}
+
+/** A versioned bucket, and a temporary key with the fewest permissions. */
+async function openMinio(): Promise<void> {
+  const store = await startMinio();
+  stores.set("minio", store);
+  const headers = { "x-amz-bucket-object-lock-enabled": "true" };
+  await untilDone(() => clientOf("minio").call({ method: "PUT", key: "", headers }));
+  const key = await narrowKey(store, ["GetObject", "PutObject", "DeleteObject", "ListBucket"]);
+  const [secret, token] = key.secretAccessKey.split("\n");
+  const text = `aws_access_key_id=${key.accessKeyId}\naws_secret_access_key=${secret}\naws_session_token=${token}\n`;
+  writeFileSync(at("temporary.txt"), text, { mode: 0o600 });
+  const where = ["--at", "s3://plain/end", "--endpoint", store.endpoint];
+  places.set("minio", [...where, "--credentials-file", at("temporary.txt")]);
 }
 
 function clientOf(name: string): S3Client {
@@ -97,7 +114,7 @@ test("a volume has the same digest in every kind of repository", () => {
   assert.equal(new Set(digests.values()).size, 1);
 });
 
-for (const name of ["servers", "seaweed", "garage"]) {
+for (const name of ["servers", "seaweed", "garage", "minio"]) {
   test(`a new cluster restores the volume from ${name}`, async () => {
     const recoveryFile = ["--recovery-file", at(`${name}.txt`)];
     await cluster.endisk("repository", "create", name, ...places.get(name)!, ...recoveryFile);
@@ -108,6 +125,12 @@ for (const name of ["servers", "seaweed", "garage"]) {
     await run("qemu-img", ...compare, cluster.url(2, volume));
   });
 }
+
+test("a recovery file keeps the session token of a temporary key", async () => {
+  const restore = ["backup", "restore", digests.get("minio")!, "--to", at("minio.img")];
+  await run(endiskPath, ...restore, "--recovery-file", at("minio.txt"));
+  await run("cmp", at("written.img"), at("minio.img"));
+});
 
 test("a locked backup is restored after an intruder has hidden every object", async () => {
   const seaweed = stores.get("seaweed")!;
