@@ -1,5 +1,7 @@
 import { dirname, extname } from "node:path";
 import { z } from "zod";
+import { sizeText } from "../../../brick/metrics/size-text.ts";
+import { volumeBytesMax } from "../../../brick/sizes.ts";
 
 /**
  * An image can name other files: a backing file, a data file or extents. `qemu-img` follows those
@@ -111,5 +113,10 @@ export function imageFault(
     return `its extent ${JSON.stringify(foreign.filename)} is not a .vmdk file beside it, or is another user's; ${flatten}`;
   }
   if (info.encrypted) return "it is encrypted; decrypt it with `qemu-img convert`, and import that";
-  return info["virtual-size"] === 0 ? "it is empty" : null;
+  const sizeBytes = info["virtual-size"];
+  // Mapping even an empty disk of 1 EiB would take hours.
+  if (sizeBytes > volumeBytesMax) {
+    return `its disk has ${sizeText(sizeBytes)}, and a volume has at most ${sizeText(volumeBytesMax)}`;
+  }
+  return sizeBytes === 0 ? "it is empty" : null;
 }

@@ -44,8 +44,12 @@ async function vhdFault(read: Read, fileBytes: number): Promise<string | null> {
     return { sizeBytes: bytes.readBigUInt64BE(48), type: bytes.readUInt32BE(60) };
   };
   const [copy, footer] = [await footerAt(0), await footerAt(Math.max(0, fileBytes - sectorBytes))];
-  const differencing = 4;
+  const [fixed, differencing] = [2, 4];
   if ([copy?.type, footer?.type].includes(differencing)) return `${differences}; ${mergeAdvice}`;
+  const dataBytes = fileBytes - sectorBytes;
+  if (footer?.type === fixed && footer.sizeBytes > dataBytes) {
+    return `it has ${dataBytes} bytes of data, and its footer states ${footer.sizeBytes}; copy it again`;
+  }
   if (copy === null || footer === null) return null;
   if (copy.type === footer.type && copy.sizeBytes === footer.sizeBytes) return null;
   return "its first and last sector describe different disks; convert it to VHDX with Convert-VHD, and import that";

@@ -113,7 +113,9 @@ const embedded = (text: string | RegExp, instead: string) => (bytes: Buffer) =>
 const setting = (line: string) => ["#DDB", `#DDB\n${line}`] as const;
 const parentId = "11111111-1111-4111-8111-111111111111";
 const [flat, split] = ["-o subformat=monolithicFlat", "-o subformat=twoGbMaxExtentSparse"];
+const fixed = "-o force_size=on,subformat=fixed";
 const oneMiB = "-o block_size=1M";
+const streamed = "-o subformat=streamOptimized";
 /** QEMU puts a VHDX file's block table at 2 MiB, and the values of its metadata here. */
 const vhdxValuesAt = 3 * MiB + 64 * KiB;
 
@@ -127,6 +129,11 @@ const unreadable: readonly (readonly [ImageFormat, options: string, Edit, refusa
   ["vmdk", flat, replaced(/RW (.*\n)/, "$&RDONLY $1"), /change RDONLY to RW/],
   ["vmdk", flat, replaced(/RW (.*\n)/, "$&NOACCESS $1"), /leave out .*NOACCESS/],
   ["vmdk", flat, replaced(/RW .*\n/, '$&RW 8 VMFSRDM "a.vmdk"\n'), /leave out .*VMFSRDM/],
+  ["vmdk", flat, replaced(/RW .*\n/, "$&RW 0x800 ZERO\n"), /leave out .*0x800/],
+  ["vmdk", flat, replaced(/RW .*\n/, `$&${"#".repeat(MiB)}\n$&`), /only the first MiB/],
+  ["vmdk", flat, replaced("parentCID=", "parentCID = "), /needs the line parentCID=ffffffff/],
+  ["vmdk", flat, replaced("-flat", "-fl\xe4t"), /name of an extent is not in UTF-8/],
+  ["vmdk", streamed, (bytes) => bytes.writeBigInt64LE(-1n, 56), /cut short before its footer/],
   ["vmdk", flat, replaced("RW ", "\nRW "), /other extents \(2097152 bytes in 2\)/],
   ["vmdk", split, replaced("RW 2048", "RW 4096"), /states \(2097152 bytes in 1\)/],
   ["vmdk", "", embedded(/RW .*\n/, '$&RW 8 SPARSE "b.vmdk"\n'), /states \(\d+ bytes in 2\)/],
@@ -137,6 +144,7 @@ const unreadable: readonly (readonly [ImageFormat, options: string, Edit, refusa
   ["vmdk", "", (bytes) => bytes.writeUInt32LE(1e6, 512 * bytes.readUInt32LE(56)), /cut short/],
   ["vhd", "", (bytes) => bytes.writeUInt32BE(4, bytes.length - 452), /parent; .*Merge-VHD/],
   ["vhd", "", (bytes) => bytes.writeUInt32BE(4 * MiB, bytes.length - 460), /different disks/],
+  ["vhd", fixed, (bytes) => bytes.subarray(512), /has 1048064 bytes of data/],
   ["vhdx", oneMiB, (bytes) => bytes.writeUInt32LE(2, vhdxValuesAt + 4), /parent; .*Merge-VHD/],
   ["vhdx", oneMiB, (bytes) => bytes.writeUInt32LE(4096, vhdxValuesAt + 32), /have 4096 bytes/],
   ["vhdx", oneMiB, (bytes) => bytes.subarray(0, 3.5 * MiB), /cut short inside its tables/],
@@ -161,17 +169,36 @@ test("an image that QEMU would not read whole is refused, with the cause", async
   }
 });
 
+/** A writer that cannot seek names its grain directory only in a copy of the header at the end. */
+function withFooter(bytes: Buffer): Buffer {
+  const end = Buffer.alloc(3 * 512);
+  const footerMarker = 3;
+  end.writeUInt32LE(footerMarker, 12);
+  bytes.copy(end, 512, 0, 512);
+  bytes.writeBigInt64LE(-1n, 56);
+  return Buffer.concat([bytes, end]);
+}
+
 test("the VMDK files that VirtualBox, ESXi and OVF tools write are accepted", async () => {
   const noParent = setting(`ddb.uuid.parent="${parentId.replaceAll(/\d/g, "0")}"`);
   const sound: readonly (readonly [string, Edit])[] = [
     ["", embedded(...noParent)],
-    ["-o subformat=streamOptimized", embedded("RW ", "RDONLY ")],
+    [streamed, embedded("RW ", "RDONLY ")],
+    [streamed, withFooter],
+    [flat, replaced(/^/, "\xef\xbb\xbf")],
+    [flat, replaced("=ffffffff", "=FFFFFFFF # none")],
+    [flat, replaced(/RW (\d+) /, "  RW\t$1\t")],
     [flat, replaced(/FLAT (".*") 0/, "VMFS $1")],
     [split, replaced(/\n/g, "\r\n")],
   ];
   for (const [nth, [options, edit]] of sound.entries()) {
-    assert.equal((await open(await edited(`sound${nth}`, "vmdk", options, edit))).sizeBytes, MiB);
+    assert.equal((await open(await edited(`Büro ${nth}`, "vmdk", options, edit))).sizeBytes, MiB);
   }
+});
+
+test("an image that no volume could hold is refused before it is mapped", async () => {
+  await run("qemu-img", "create", "-f", "qcow2", "-o", "cluster_size=2M", at("vast.qcow2"), "1E");
+  await assert.rejects(open(at("vast.qcow2")), /a volume has at most 4PiB/);
 });
 
 test("a qcow2 image with stale refcounts is refused with the command that repairs it", async () => {

@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import { excerptOf } from "../../../brick/printable.ts";
 import { MiB, sectorBytes } from "../../../brick/sizes.ts";
 import type { Read } from "./qcow2-end.ts";
@@ -7,8 +8,8 @@ import type { Read } from "./qcow2-end.ts";
  * file's end as empty. So END reads both itself, by VMware's "Virtual Disk Format 5.0".
  */
 
-const descriptorBytesMax = MiB;
-/** QEMU's own limit. */
+/** QEMU's own limits. */
+const descriptorBytesMax = MiB - 1;
 const directoryEntriesMax = 32 * MiB;
 const directoryAtEnd = 2n ** 64n - 1n;
 const newlineTest = { flag: 1, text: "\n \r\n" };
@@ -18,7 +19,7 @@ const cloneAdvice =
 
 /** The settings that can name a parent, each with the form in which it names none. */
 const parentSettings = new Map([
-  ["parentcid", /^(?:f{8})?$/i],
+  ["parentcid", /^(?:f{8}\b|$)/i],
   ["parentfilenamehint", /^$/],
   ["ddb.uuid.parent", /^[0-]*$/],
 ]);
@@ -41,7 +42,8 @@ export async function vmdkFault(
   if (hasNewlineTest && header.toString("latin1", 73, 77) !== newlineTest.text) {
     return "it was copied as text, which has changed its bytes; copy it again in binary mode";
   }
-  const lines = (await descriptorOf(read, header, fileBytes)).split(/[\r\n]+/);
+  const descriptor = await descriptorOf(read, header, fileBytes);
+  const lines = descriptor.split(/[\r\n]+/);
   for (const line of lines) {
     const [, key = "", value = ""] = /^([\w.]+)\s*=\s*"?([^"]*)/.exec(line.trim()) ?? [];
     if (parentSettings.get(key.toLowerCase())?.test(value.trim()) === false) {
@@ -52,7 +54,7 @@ export async function vmdkFault(
   const sizes: number[] = [];
   for (const line of lines) {
     const [, access, sectors, type] =
-      /^(RW|RDONLY|NOACCESS)\s+(\d+)\s+(\w+)/i.exec(line.trim()) ?? [];
+      /^(RW|RDONLY|NOACCESS)\s+(\S+)\s+(\w+)/i.exec(line.trim()) ?? [];
     if (type === undefined) continue;
     sizes.push(Number(sectors) * sectorBytes);
     // QEMU reads a sparse file's own data whatever the descriptor inside it says.
@@ -63,10 +65,13 @@ export async function vmdkFault(
   if (sizes.length === 0) {
     return "it has no descriptor, so it is at most one extent of a disk; import the small .vmdk file that names it";
   }
+  if (descriptor.length > descriptorBytesMax) {
+    return `qemu-img would read only the first MiB of its descriptor; ${cloneAdvice}`;
+  }
+  if (extentSizes === null) return unopenedFault(read, fileBytes, header, descriptor);
   // Only the last extent may be larger than stated, since that moves no data.
   const isWhole = (bytes: number, at: number) =>
     at === sizes.length - 1 ? bytes >= sizes[at]! : bytes === sizes[at];
-  if (extentSizes === null) return null;
   if (extentSizes.length === sizes.length && extentSizes.every(isWhole)) return null;
   const [stated, found] = [sizes, extentSizes].map(
     (list) => `${list.reduce((sum, bytes) => sum + bytes, 0)} bytes in ${list.length}`,
@@ -74,12 +79,31 @@ export async function vmdkFault(
   return `qemu-img would read other extents (${found}) than its descriptor states (${stated}); ${cloneAdvice}`;
 }
 
+/** Why QEMU cannot open the image, where its own message does not tell. */
+async function unopenedFault(read: Read, fileBytes: number, header: Buffer, descriptor: string) {
+  if (isSparse(header) && header.readBigUInt64LE(56) === directoryAtEnd) {
+    const footer = await footerOf(read, fileBytes);
+    if (!isSparse(footer)) return "it is cut short before its footer; copy it again";
+  }
+  if (!/^parentCID=/m.test(descriptor)) {
+    return "qemu-img needs the line parentCID=ffffffff in its descriptor, without spaces; add it";
+  }
+  const extents = descriptor.match(/^RW .*/gm) ?? [];
+  if (isSparse(header) || isUtf8(Buffer.from(extents.join(), "latin1"))) return null;
+  return "the name of an extent is not in UTF-8; correct it in this file, with a text editor";
+}
+
+/** The copy of the header at the end of a stream, before the sector that marks the end. */
+function footerOf(read: Read, fileBytes: number): Promise<Buffer> {
+  return read(Math.max(0, fileBytes - 2 * sectorBytes), sectorBytes);
+}
+
 async function descriptorOf(read: Read, header: Buffer, fileBytes: number): Promise<string> {
   const [at, lengthBytes] = isSparse(header)
     ? [sectorsAt(header, 28) * sectorBytes, sectorsAt(header, 36) * sectorBytes]
     : [0, fileBytes];
   if (at >= fileBytes) return "";
-  const bytes = await read(at, Math.min(lengthBytes, descriptorBytesMax));
+  const bytes = await read(at, Math.min(lengthBytes, descriptorBytesMax + 1));
   return bytes.toString("latin1").split("\0", 1)[0]!;
 }
 
@@ -90,9 +114,7 @@ async function descriptorOf(read: Read, header: Buffer, fileBytes: number): Prom
 export async function vmdkTablesEnd(read: Read, fileBytes: number): Promise<number> {
   let header = await read(0, sectorBytes);
   if (!isSparse(header)) return 0;
-  if (header.readBigUInt64LE(56) === directoryAtEnd) {
-    header = await read(Math.max(0, fileBytes - 2 * sectorBytes), sectorBytes);
-  }
+  if (header.readBigUInt64LE(56) === directoryAtEnd) header = await footerOf(read, fileBytes);
   const tableEntries = header.readUInt32LE(44);
   const tables = Math.ceil(sectorsAt(header, 12) / (sectorsAt(header, 20) * tableEntries));
   const directoryAt = sectorsAt(header, 56) * sectorBytes;
