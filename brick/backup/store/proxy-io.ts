@@ -11,7 +11,7 @@ export function proxyEnvFor(origin: string): ProxyEnv {
   const setting = (name: string) => process.env[name] || process.env[name.toUpperCase()] || "";
   const host = new URL(origin).hostname.replace(/^\[|\]$/g, "");
   const exceptions = setting("no_proxy").toLowerCase();
-  if (exceptions.split(/[\s,]+/).some((entry) => covers(entry, host))) return {};
+  if (exceptions.match(/[^\s,]+/g)?.some((entry) => covers(entry, host))) return {};
   const proxyIn = (name: string) =>
     setting(name)
       .trim()

@@ -59,7 +59,7 @@ export interface S3Request {
 
 export class S3Client {
   readonly place: S3Place;
-  readonly #credentials: S3Credentials;
+  readonly #credentials: S3Credentials & { readonly sessionToken?: string };
   readonly #attemptsMax: number;
   readonly #agent: HttpAgent;
   /** A cache of signing keys, which are derived once a day. */
@@ -67,7 +67,13 @@ export class S3Client {
 
   constructor(place: S3Place, credentials: S3Credentials, options: S3ClientOptions = {}) {
     this.place = place;
-    this.#credentials = credentials;
+    const { accessKeyId } = credentials;
+    const [secretAccessKey = "", sessionToken = ""] = credentials.secretAccessKey.split(/\r?\n/);
+    // The error for an invalid header would quote the token.
+    if (/[^ -~]/.test(sessionToken)) {
+      throw new StoreError("denied", "the session token has an invalid character: copy it again");
+    }
+    this.#credentials = { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) };
     this.#attemptsMax = options.attemptsMax ?? 6;
     this.#agent = options.agent ?? agentFor(place.origin, options.ca ?? "");
   }
@@ -114,12 +120,8 @@ export class S3Client {
     for (const [name, value] of Object.entries(query ?? {})) url.searchParams.set(name, value);
     const sizeBytes = totalBytes(body);
     const sends = method === "PUT" || method === "POST";
-    const [secretAccessKey = "", sessionToken = ""] =
-      this.#credentials.secretAccessKey.split(/\r?\n/);
     const signed = await new AwsV4Signer({
-      accessKeyId: this.#credentials.accessKeyId,
-      secretAccessKey,
-      ...(sessionToken && { sessionToken }),
+      ...this.#credentials,
       method,
       url: url.href,
       // Stores with Object Lock require Content-MD5, and all others verify it.

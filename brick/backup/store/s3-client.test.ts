@@ -101,11 +101,20 @@ test("NO_PROXY takes CIDR ranges and domains, as curl does", async (t) => {
     await get(exceptions);
 
   env.NO_PROXY = "Store.invalid, fd00::/8,";
-  const hosts = ["store.invalid", "a.store.invalid", "[fd00::1]", "restore.invalid", "[fe00::1]"];
+  const direct = ["store.invalid", "a.store.invalid", "[fd00::1]"];
+  const proxied = ["restore.invalid", "restore.invalid.", "[fe00::1]"];
   assert.deepEqual(
-    hosts.filter((host) => proxyEnvFor(`https://${host}`).https_proxy),
-    ["restore.invalid", "[fe00::1]"],
+    [...direct, ...proxied].filter((host) => proxyEnvFor(`https://${host}`).https_proxy),
+    proxied,
   );
+});
+
+test("a session token that no header can carry is refused, and not shown", () => {
+  const place = s3Place({ address: "s3://b", endpoint: "http://127.0.0.1:1", region: "" });
+  for (const odd of ["\0", "\r", "…"]) {
+    const key = { accessKeyId: "a", secretAccessKey: `b\nhidden${odd}token` };
+    assert.throws(() => new S3Client(place, key), { fault: "denied", message: /^(?!.*hidden)/ });
+  }
 });
 
 test("a reply that switches protocols fails the call", { timeout: 30_000 }, async (t) => {

@@ -19,9 +19,18 @@ test("a session token follows the secret, also from the variables of a shell", (
   const texts = [
     "[default]\naws_access_key_id = AKIA2\naws_secret_access_key = x/y+z=\naws_session_token = Fw/o==",
     'export AWS_ACCESS_KEY_ID=AKIA2\nexport AWS_SECRET_ACCESS_KEY="x/y+z="\nAWS_SESSION_TOKEN=Fw/o==',
+    "\ufeffaws_access_key_id=AKIA2\r\naws_secret_access_key=x/y+z=\r\naws_security_token=Fw/o==",
   ];
   const temporary = { ...expected, secretAccessKey: "x/y+z=\nFw/o==" };
   for (const text of texts) assert.deepEqual(credentialsIn(text), temporary, text);
+});
+
+test("a session token that cannot be read is not dropped", () => {
+  const key = "aws_access_key_id = AKIA2\naws_secret_access_key = x/y+z=\n";
+  for (const line of ["aws_session_token: Fw/o==", "aws_session_token = Fw /o=="]) {
+    assert.equal(credentialsIn(key + line), null, line);
+  }
+  assert.deepEqual(credentialsIn(`${key}aws_session_token =`), expected);
 });
 
 test("a credentials file in any other format is rejected", () => {

@@ -27,7 +27,10 @@ export function credentialsIn(text: string): S3Credentials | null {
   const accessKeyId = valueNamed("aws_access_key_id");
   const secretAccessKey = valueNamed("aws_secret_access_key");
   if (accessKeyId !== undefined && secretAccessKey !== undefined) {
-    const token = valueNamed("aws_session_token");
+    const token = valueNamed("aws_session_token") ?? valueNamed("aws_security_token");
+    // Without its token, a temporary key would look like a wrong one.
+    const hasToken = part.some((line) => /aws_(?:session|security)_token\W+\w/i.test(line));
+    if (hasToken && token === undefined) return null;
     return { accessKeyId, secretAccessKey: secretAccessKey + (token ? `\n${token}` : "") };
   }
   const isPlain = lines.length === 2 && lines.every((line) => /^[^\s[\]]+$/.test(line));

@@ -9,7 +9,7 @@ export function readCredentials(option: string, path: string): S3Credentials {
   const found = credentialsIn(readSecrets(option, path));
   if (found !== null) return found;
   throw new UsageError(
-    `${option} ${path} has no credentials: write the access key ID and the secret access key on two lines`,
+    `${option} ${path} has no credentials: write the access key ID and the secret access key on two lines, or in the form of ~/.aws/credentials`,
   );
 }
 
