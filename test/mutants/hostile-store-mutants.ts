@@ -26,6 +26,13 @@ export const hostileStoreMutants: readonly Mutant[] = [
       instead: "return found !== null;",
       scenario: "a prune deletes old versions, but not those beneath one that END did not write",
     },
+    {
+      name: "the null version is deleted while a put can make it the newest",
+      file: "brick/backup/store/s3-versions.ts",
+      text: "this.#givesIds ? [] : [nullId]",
+      instead: "[] as string[]",
+      scenario: "two prunes leave a version of an object while versioning is suspended",
+    },
   ]),
   ...inFile("brick/backup/store/sealed-store.test.ts", [
     {

@@ -11,6 +11,7 @@ import { S3Store } from "../../brick/backup/store/s3-store.ts";
 import { testStore } from "../../brick/backup/store/test-store.ts";
 import { rejectsWith } from "../../brick/backup/store/testing/store-suite.ts";
 import { element, elementsOf, textOf } from "../../brick/backup/store/xml-text.ts";
+import { storeNowMs } from "../../brick/backup/store-time.ts";
 import { BackupScene, MemoryVolume } from "../../brick/backup/testing/backup-scene.ts";
 import { verifyBackups } from "../../brick/backup/verify.ts";
 import { realClock } from "../../brick/platform/linux/platform-io.ts";
@@ -50,8 +51,8 @@ async function makeBucket(kind: Kind) {
   const owner = new S3Client(place, storeKey);
   const configure = (subject: string, xml: string) =>
     owner.call({ method: "PUT", key: "", query: { [subject]: "" }, body: [Buffer.from(xml)] });
-  const keepVersions = () =>
-    configure("versioning", element("VersioningConfiguration", element("Status", "Enabled")));
+  const keepVersions = (status = "Enabled") =>
+    configure("versioning", element("VersioningConfiguration", element("Status", status)));
   const headers = { "x-amz-bucket-object-lock-enabled": String(kind.startsWith("with")) };
   await untilDone(() => owner.call({ method: "PUT", key: "", headers }));
   if (kind === "versioned") await keepVersions();
@@ -195,6 +196,38 @@ describe("MinIO", { concurrency: true }, () => {
     await removeBackup(repository, older);
     assert.deepEqual(await bucket.listed("DeleteMarker"), []);
     assert.ok((await pruned(repository)) >= deadBytes);
+  });
+
+  test("a prune notices versioning that was switched on after the last deletion", async () => {
+    const bucket = await makeBucket("plain");
+    const { repository, older } = await backUpTwice(bucket.open());
+    await removeBackup(repository, older);
+    await bucket.keepVersions();
+    const beforeBytes = await bucket.bytes("blocks/");
+    // A prune begins by reading the store's clock.
+    await storeNowMs(repository.objects);
+    assert.notEqual(await repository.objects.usageOf("clock"), null);
+    await pruned(repository);
+    assert.ok((await bucket.bytes("blocks/")) <= beforeBytes - deadBytes);
+  });
+
+  test("two prunes leave a version of an object while versioning is suspended", async () => {
+    const bucket = await makeBucket("plain");
+    const [slow, quick] = [bucket.open(), bucket.open()];
+    await slow.put("a", [Buffer.from("1")]);
+    await bucket.keepVersions();
+    await slow.put("a", [Buffer.from("2")]);
+    await bucket.keepVersions("Suspended");
+    await slow.put("clock", []);
+    const overtake = async () => {
+      await quick.put("a", [Buffer.from("3")]);
+      await quick.versions.removeReplaced("a", async () => true);
+      return true;
+    };
+    await slow.versions.removeReplaced("a", overtake);
+    assert.notEqual(await slow.get("a"), null);
+    await overtake();
+    assert.equal((await bucket.listed("Version", "a")).length, 1);
   });
 
   test("a prune frees unused packs beneath delete markers", async () => {

@@ -176,6 +176,23 @@ describe("an S3-compatible store", () => {
     assert.deepEqual(hidden, ["end/test/versioning"]);
   });
 
+  test("the current version is not taken for a replaced one, however it is listed", async (t) => {
+    const entry = (id: string) =>
+      `<Version><Key>end/a</Key><VersionId>${id}</VersionId><IsLatest>true</IsLatest></Version>`;
+    const deleted: string[] = [];
+    const store = await scriptedStore(t, (request, response) => {
+      void text(request).then((xml) => {
+        deleted.push(...textsOf(xml, "Object"));
+        const isAsked = request.url!.includes("versioning");
+        response.end(
+          isAsked ? "<Status>Enabled</Status>" : ["2", "1", "2", ""].map(entry).join(""),
+        );
+      });
+    });
+    await store.versions.removeReplaced("a", async () => true);
+    assert.deepEqual(deleted, ["<Key>end/a</Key><VersionId>1</VersionId>"]);
+  });
+
   test("a store that gives version ids and keeps no versions needs no permission for them", async (t) => {
     const store = await scriptedStore(t, ({ method }, response) => {
       if (method === "GET") response.writeHead(403).end(accessDenied);

@@ -42,7 +42,7 @@ export class S3Store implements ServerAccess {
 
   async put(name: string, parts: readonly Buffer[]): Promise<void> {
     requireObjectName(name);
-    await this.#client.call({ method: "PUT", key: name, body: parts });
+    this.versions.notePut(await this.#client.call({ method: "PUT", key: name, body: parts }));
   }
 
   async get(name: string, range?: ObjectRange): Promise<FoundObject | null> {

@@ -34,6 +34,8 @@ const removedVersionsMax = 100_000;
 const retentionStepMs = 1000;
 /** An empty object whose deletion shows whether the bucket is versioned. */
 const probeName = "test/versioning";
+/** While versioning is off or suspended, each put replaces the version with this id. */
+const nullId = "null";
 
 /** Error codes for "the object has no lock": Amazon sends the first, SeaweedFS the second. */
 const unlockedCodes = ["NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError"];
@@ -67,11 +69,20 @@ export class S3Versions implements StoreVersions {
   readonly #readerOf: ReaderOf;
   /** Null while unknown. */
   #isVersioned: boolean | null = null;
+  /** Whether the last put got a version id of its own. Null before the first. */
+  #givesIds: boolean | null = null;
 
   constructor(client: S3Client, address: string, readerOf: ReaderOf) {
     this.#client = client;
     this.#address = address;
     this.#readerOf = readerOf;
+  }
+
+  /** Learns from the reply to a put whether versioning was switched on, or is suspended. */
+  notePut({ headers }: S3Reply): void {
+    const givesIds = (headers["x-amz-version-id"] || nullId) !== nullId;
+    if (givesIds && !this.#givesIds) this.#isVersioned ||= null;
+    this.#givesIds = givesIds;
   }
 
   // Reading, which takes a refused listing for an empty one.
@@ -167,11 +178,17 @@ export class S3Versions implements StoreVersions {
 
   async removeReplaced(name: string, isSound: (read: ReadObject) => Promise<boolean>) {
     if (!(await this.#findVersioning())) return;
-    const versions = await this.#allVersionsOf(name);
-    const [newest, ...replaced] = versions.filter(({ isMarker }) => !isMarker);
-    // Only versions older than a sound one go, so concurrent calls cannot delete them all.
-    if (replaced.length === 0 || !newest!.isLatest) return;
-    if (await isSound(this.#readerOf(newest!))) await this.#delete(replaced);
+    const versions = (await this.#allVersionsOf(name)).filter(({ isMarker }) => !isMarker);
+    // SeaweedFS lists the null version last, and always as the latest.
+    const newest =
+      this.#givesIds === false ? versions.find(({ isLatest }) => isLatest) : versions[0];
+    if (!newest?.isLatest) return;
+    // Only versions older than a sound one go, so concurrent calls cannot delete them all. While
+    // versioning is suspended, a put can make the null version the newest at any moment.
+    const keptIds = [newest.id, "", ...(this.#givesIds ? [] : [nullId])];
+    const replaced = versions.filter(({ id }) => !keptIds.includes(id));
+    if (replaced.length === 0) return;
+    if (await isSound(this.#readerOf(newest))) await this.#delete(replaced);
   }
 
   /**

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../platform/prng.ts";
 import { FakeTime } from "../../platform/testing/fake-time.ts";
-import { StoreError } from "./backup-store.ts";
+import { StoreError, type StoreVersions } from "./backup-store.ts";
 import { testStore } from "./test-store.ts";
 import { clockOf } from "./testing/fake-clock.ts";
 import { MemoryServers } from "./testing/memory-servers.ts";
@@ -50,6 +50,18 @@ test("a versioned store fails the check if the credentials cannot read versions"
     Object.assign(store, { versions: { readersOf: async () => [], usageOf } });
   });
   assert.match(failed[0]!.result, /needs GetObjectVersion/);
+});
+
+test("a store fails the check if it deletes an object along with its old version", async () => {
+  const { failed } = await tryStore((store) => {
+    const versions: Omit<StoreVersions, "list"> = {
+      readersOf: async () => [async () => ({ bytes: Buffer.alloc(1), sizeBytes: 1 })],
+      usageOf: async () => ({ sizeBytes: 1, isLocked: false }),
+      removeReplaced: (name) => store.remove([name]),
+    };
+    Object.assign(store, { versions });
+  });
+  assert.match(failed[0]!.result, /is not there: do not trust it/);
 });
 
 test("a store that cannot be written to fails once, with advice", async () => {

@@ -73,8 +73,13 @@ export async function testStore(
     if ((await unlessLocked(store.put(name, [second]))) === null) return lockedByStore;
     await expectBytes(store, name, second);
     // A prune reads an object's new version before it deletes the old one.
-    if (!(await store.versions?.usageOf(name)) || (await canReadVersions(store, name))) return;
-    throw new StoreError("denied", "the bucket is versioned, so the key needs GetObjectVersion");
+    const { versions } = store;
+    if (!(await versions?.usageOf(name))) return;
+    if (!(await canReadVersions(store, name))) {
+      throw new StoreError("denied", "the bucket is versioned, so the key needs GetObjectVersion");
+    }
+    await unlessLocked(versions!.removeReplaced(name, async () => true));
+    return expectBytes(store, name, second);
   });
   await check("lock an object", () => tryLock(store, clock, `${folder}/locked`));
   await check("delete it", async () => {
