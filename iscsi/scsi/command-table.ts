@@ -77,10 +77,15 @@ const writesSame = {
   dataOutBytes: writeSameDataBytes,
   workBytes: stepBytesMax,
 } as const;
-const reservesOut = { run: reserveOut, dataOutBytes: reserveOutDataBytes, forReaders: false };
+const reservesOut = {
+  run: reserveOut,
+  dataOutBytes: reserveOutDataBytes,
+  forReaders: false,
+  isUnrepeatable: true,
+} as const;
 const synchronizes = { run: validateRange, forReaders: true };
 const whileSanitizing = { whileSanitizing: "always" } as const;
-const afterFailedSanitize = { strict: true, whileSanitizing: "failed" } as const;
+const sanitizes = { strict: true, whileSanitizing: "failed", isUnrepeatable: true } as const;
 /** Flags for commands that run despite a pending unit attention or a sanitize. */
 const alwaysAnswered = { passesUnitAttention: true, whileSanitizing: "always" } as const;
 
@@ -131,16 +136,16 @@ export const commandRows: readonly CommandRow[] = [
   row("UNMAP", "4200000000001fffff00", "write", { run: unmap, dataOutBytes: unmapDataBytes }),
   action("SANITIZE, BLOCK ERASE", "48a20000000000ffff00", "write", {
     run: blockErase,
-    ...afterFailedSanitize,
+    ...sanitizes,
   }),
   action("SANITIZE, CRYPTOGRAPHIC ERASE", "48a30000000000ffff00", "write", {
     run: cryptographicErase,
     encryptedOnly: true,
-    ...afterFailedSanitize,
+    ...sanitizes,
   }),
   action("SANITIZE, EXIT FAILURE MODE", "489f0000000000ffff00", "write", {
     run: exitFailureMode,
-    ...afterFailedSanitize,
+    ...sanitizes,
   }),
   row("LOG SENSE", "4d003fff00ffffffff00", "always", { run: logSense }),
   row("MODE SELECT(10)", "55110000000000ffff00", "write", {
@@ -192,10 +197,12 @@ export const commandRows: readonly CommandRow[] = [
   row("COMPARE AND WRITE", "8918ffffffffffffffff000000ff1f00", "write", {
     run: compareAndWrite,
     dataOutBytes: compareAndWriteDataBytes,
+    isUnrepeatable: true,
   }),
   row("WRITE(16)", "8a18ffffffffffffffffffffffff1f00", "write", writes),
   row("ORWRITE", "8b18ffffffffffffffffffffffff1f00", "write", {
     run: orWrite,
+    isUnrepeatable: true,
     dataOutBytes: writeDataBytes,
     workBytes: stepBytesMax,
   }),

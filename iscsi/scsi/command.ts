@@ -70,7 +70,9 @@ export interface CommandRow {
    * is "write". It may not reserve or register either, as that could block the hosts that write.
    */
   readonly forReaders?: boolean;
-  /** The command names other units, which may be those of the host's other sessions. */
+  /** A second attempt may fail because the first has landed, or undo what others did in between. */
+  readonly isUnrepeatable?: true;
+  /** The command names other units, which may be those of its initiator port's other sessions. */
   readonly namesUnits?: true;
   /** Unencrypted units treat the command as an unknown service action. */
   readonly encryptedOnly?: true;

@@ -112,7 +112,7 @@ test("a copy to another unit takes memory of the portal, and ends with its conne
   assert.equal(task.isAbandoned(), true);
 });
 
-test("a copy reaches the units of the host's other sessions, if both have proven its secret", async (t) => {
+test("a copy reaches other sessions only of its initiator port, with the host's secret", async (t) => {
   const { other, portalGroup } = await attachBoth();
   const both = [identification(uuids[0]), identification(uuids[1])];
   const segments = [segment(0, 1, 1, 0, 0), segment(1, 0, 1, 8, 8)];
@@ -121,14 +121,17 @@ test("a copy reaches the units of the host's other sessions, if both have proven
     provenGrantId: undefined,
     name: "iqn.2026-11.test:esx",
     address: "",
+    isid: 1,
+    isOwner: true,
   };
   type Login = Partial<Omit<typeof host, "provenGrantId"> & { provenGrantId: number }>;
   const logIn = async (volume: string, changes: Login = {}) => {
-    const { name, address, ...proof } = { ...host, ...changes };
+    const { name, address, isid, isOwner, ...proof } = { ...host, ...changes };
     const initiator = new TestInitiator(portalGroup, address || undefined);
-    initiator.login({ target: `iqn.2026-11.endisk:${volume}`, name });
+    initiator.login({ target: `iqn.2026-11.endisk:${volume}`, name, isid });
     await initiator.clearAttention();
     Object.assign(initiator.connection.session!, proof);
+    initiator.connection.session!.identity.isOwner = isOwner;
     return initiator;
   };
   const strangers: Login[] = [
@@ -136,6 +139,9 @@ test("a copy reaches the units of the host's other sessions, if both have proven
     { provenGrantId: 1 },
     { name: "iqn.2026-11.test:else" },
     { address: "192.0.2.66" },
+    // Such as the QEMU of another guest, which passes that guest's commands on.
+    { isid: 2 },
+    { isOwner: false },
   ];
   const logins = strangers.flatMap((it): Login[][] => [
     [it, {}],

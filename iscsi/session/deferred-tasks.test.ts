@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { giveBack, LentMemory, lend } from "../../brick/memory/lent-memory.ts";
 import type { VolumeTask } from "../../brick/volume/volume.ts";
 import { scsiStatus } from "../scsi/sense.ts";
+import { hex } from "../scsi/testing/commands.ts";
 import {
   attach,
   pattern,
@@ -120,4 +121,24 @@ test("a deferred write keeps its data when the volume gives their memory back", 
   answerPing(last);
   assert.equal((await initiator.outcome()).status, scsiStatus.good);
   assert.deepEqual((await initiator.read(read10(0, 2), 1024)).data, data);
+});
+
+test("a command whose outcome depends on an earlier attempt gets BUSY, and no retry", async () => {
+  const keys = hex(`${"00".repeat(8)} ${"11".repeat(8)} ${"00".repeat(8)}`);
+  const commands = {
+    "COMPARE AND WRITE": ["89 00 0000000000000000 000000 01 00 00", data],
+    ORWRITE: ["8b 00 0000000000000000 00000002 00 00", data],
+    REGISTER: ["5f 00 00 0000 00000018 00", keys],
+    "PREEMPT AND ABORT": ["5f 05 01 0000 00000018 00", keys],
+    "BLOCK ERASE": ["48 02 0000000000 0000 00", Buffer.alloc(0)],
+    "EXIT FAILURE MODE": ["48 1f 0000000000 0000 00", Buffer.alloc(0)],
+  } as const;
+  for (const [name, [cdb, bytes]] of Object.entries(commands)) {
+    const { volume, initiator } = await attach();
+    volume.fault = unavailable;
+    initiator.command(hex(cdb), { write: bytes.length > 0, expectedLength: bytes.length }, bytes);
+    await settled();
+    const statuses = initiator.takeAnswers().map(({ values }) => values.status);
+    assert.deepEqual(statuses, [scsiStatus.busy], name);
+  }
 });

@@ -22,8 +22,13 @@ export function getsBusy(session: Session): boolean {
   return session.questionsAsked.has("portGroups");
 }
 
-export function mayDefer({ session, volumeTask }: ScsiTask, result: ScsiResult): boolean {
-  return result === tryAgain && !volumeTask!.cancelled && !getsBusy(session);
+/**
+ * A failed attempt may have landed. A retried COMPARE AND WRITE would then report a miscompare for
+ * a lock that it has taken. So only the host repeats such a command, knowing that it does.
+ */
+export function mayDefer({ session, volumeTask, row }: ScsiTask, result: ScsiResult): boolean {
+  if (result !== tryAgain || row!.isUnrepeatable) return false;
+  return !volumeTask!.cancelled && !getsBusy(session);
 }
 
 export function deferTask(task: ScsiTask): void {

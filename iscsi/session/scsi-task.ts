@@ -4,7 +4,7 @@ import { VolumeTask } from "../../brick/volume/volume.ts";
 import { refused, type ScsiCommand, type ScsiResult, withStatus } from "../scsi/command.ts";
 import { findCommand } from "../scsi/command-table.ts";
 import { runCommand } from "../scsi/device-server.ts";
-import { type AttachedUnit, isRevoked } from "../scsi/logical-unit.ts";
+import { type AttachedUnit, initiatorPortOf, isRevoked } from "../scsi/logical-unit.ts";
 import { scsiStatus, sense } from "../scsi/sense.ts";
 import {
   lunDataBytesMin,
@@ -46,7 +46,7 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
     unit: attached?.unit ?? null,
     nexus: attached?.nexus ?? null,
     luns: session.lunList,
-    attachedUnits: row?.namesUnits ? unitsOfHost(session) : session.attachedUnits,
+    attachedUnits: row?.namesUnits ? unitsOfPort(session) : session.attachedUnits,
     queriesTasks: session.parameters.protocolLevel >= 2,
     row,
     cdb,
@@ -98,16 +98,20 @@ export function makeTask(session: Session, pdu: Pdu, cdb: Buffer): ScsiTask {
 /**
  * ESXi has a session for each datastore, and copies between them. Anybody can claim a name, and a
  * grant's own secret opens one volume. So only sessions that have proven the host's secret count.
+ *
+ * They must also share their ISID, as those of ESXi do. Linux and QEMU take a new one for each
+ * session, and may pass on a guest's commands, which must not reach the disks of other guests.
  */
-function unitsOfHost(own: Session): readonly AttachedUnit[] {
-  const isOfHost = (session: Session) =>
+function unitsOfPort(own: Session): readonly AttachedUnit[] {
+  const isOfPort = (session: Session) =>
     session.proven &&
     session.provenGrantId === undefined &&
     !session.ended &&
-    session.identity.initiatorName === own.identity.initiatorName &&
+    initiatorPortOf(session.identity) === initiatorPortOf(own.identity) &&
+    session.identity.isOwner === own.identity.isOwner &&
     session.connection.address === own.connection.address;
-  if (!isOfHost(own)) return own.attachedUnits;
-  const others = [...own.portalGroup.sessions.values()].filter((it) => it !== own && isOfHost(it));
+  if (!isOfPort(own)) return own.attachedUnits;
+  const others = [...own.portalGroup.sessions.values()].filter((it) => it !== own && isOfPort(it));
   return [own, ...others].flatMap(({ attachedUnits }) => attachedUnits);
 }
 
