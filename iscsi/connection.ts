@@ -1,6 +1,7 @@
 import { assertNever } from "../brick/assert.ts";
 import { stage } from "../brick/metrics/stage-times.ts";
 import { addressGroups } from "../brick/rpc/eviction.ts";
+import { isLoopbackAddress } from "../brick/rpc/ip-address.ts";
 import { grantIdOf, hasUnguessableSecret } from "./login/authority.ts";
 import {
   endLogin,
@@ -376,10 +377,15 @@ function refuseLogin(
   const reason = `${refusal.reason}${isInDoubt ? ", by access rules that may be out of date" : ""}`;
   const who = login?.identity?.initiatorName ?? "an initiator";
   const code = status.toString(16).padStart(4, "0");
+  const isOtherUser = login?.identity?.isOwner === false && isLoopbackAddress(connection.address);
+  const hint =
+    isOtherUser && finalRefusals.has(status)
+      ? "; local users other than root and the portal's own need CHAP and a grant"
+      : "";
   portalGroup.metrics?.loginRefused(status);
   portalGroup.trace("iscsi.refused", { address: connection.address, code });
   portalGroup.loginLog.write(
-    `iscsi: login of ${who} (${remote}) refused: ${code}, ${reason}`,
+    `iscsi: login of ${who} (${remote}) refused: ${code}, ${reason}${hint}`,
     portalGroup.clock.nowMs(),
   );
   answerLogin(connection, request, {

@@ -3,7 +3,7 @@ import type { Log } from "../brick/platform/log-levels.ts";
 import { pauseFor } from "../brick/platform/pause.ts";
 import type { Clock } from "../brick/platform/platform.ts";
 import type { Trace } from "../brick/platform/traces.ts";
-import { plainAddress } from "../brick/rpc/ip-address.ts";
+import { isLoopbackAddress, plainAddress } from "../brick/rpc/ip-address.ts";
 import type { Holds } from "../brick/volume/holds.ts";
 import type { VolumeDirectory } from "../brick/volume/volume.ts";
 import { checkIdle } from "./connection.ts";
@@ -154,7 +154,7 @@ function isOpen({ ended, identity }: Session): boolean {
 function connectedHost({ identity, attachedUnits, connection }: Session): ConnectedHost {
   const volumes = attachedUnits.map(({ unit }) => unit.volume.info.uuid);
   const from = plainAddress(connection.address);
-  const isLocal = from === connection.localHost || from.startsWith("127.");
+  const isLocal = from === connection.localHost || isLoopbackAddress(from);
   return { name: identity.initiatorName, alias: identity.alias, isLocal, volumes };
 }
 

@@ -3,6 +3,10 @@ export function plainAddress(address: string): string {
   return address.replace(/^::ffff:(?=\d+\.)/i, "");
 }
 
+export function isLoopbackAddress(address: string): boolean {
+  return address === "::1" || plainAddress(address).startsWith("127.");
+}
+
 /** An IPv4 address, or the /64 prefix of an IPv6 address, because one machine may own a /64. */
 export function networkOf(address: string): string {
   return address.includes(":") ? ipv6Groups(address).slice(0, 4).join(":") : address;

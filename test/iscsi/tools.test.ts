@@ -26,7 +26,11 @@ function missing(tool: string): string | false {
   }
 }
 
-async function openDisk(context: TestContext, volume = new MemoryVolume("disk", 64 << 20)) {
+async function openDisk(
+  context: TestContext,
+  volume = new MemoryVolume("disk", 64 << 20),
+  log = (_line: string) => {},
+) {
   const portals: { address: string; tag: number }[] = [];
   const directory = memoryDirectory([volume], portals);
   const portal = await startPortal({
@@ -35,7 +39,7 @@ async function openDisk(context: TestContext, volume = new MemoryVolume("disk", 
     tag: 1,
     directory,
     authority: openAuthority(directory),
-    log: () => {},
+    log,
   });
   portals.push({ address: portal.address, tag: 1 });
   context.after(() => portal.close());
@@ -53,10 +57,12 @@ const needsRoot =
   process.getuid!() === 0 ? missing("iscsi-inq") : "only root can play another user";
 
 test("another local user does not get in", { skip: needsRoot }, async (context) => {
-  const url = `${await openDisk(context)}/${target}/0`;
+  const lines: string[] = [];
+  const url = `${await openDisk(context, undefined, (line) => lines.push(line))}/${target}/0`;
   await run("iscsi-inq", [url], { timeout: limitMs });
   const nobody = { uid: 65534, cwd: "/", timeout: limitMs };
   await assert.rejects(run("iscsi-inq", [url], nobody), /Authorization failure/i);
+  assert.match(lines.join("\n"), /refused: .* local users other than root/);
 });
 
 test("discovery reports the address that the initiator connected to, IPv4 or IPv6", async (context) => {

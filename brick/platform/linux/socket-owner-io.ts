@@ -1,10 +1,12 @@
+import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
-import { ipv6Groups, plainAddress } from "../../rpc/ip-address.ts";
+import { ipv6Groups, isLoopbackAddress, plainAddress } from "../../rpc/ip-address.ts";
 import { cFunction } from "./c-function.ts";
 
 /**
  * Every local user can connect from a loopback address, so the address proves nothing. The kernel
- * knows who owns the socket at the other end, and tells through sock_diag(7).
+ * knows who owns the socket at the other end, and tells through sock_diag(7). Some kernels and sandboxes
+ * lack that. There, /proc lists all sockets, which takes much longer.
  */
 
 const openSocket = cFunction("int socket(int domain, int type, int protocol)");
@@ -18,15 +20,34 @@ const [sockDiagByFamily, requestFlag] = [20, 1];
 const [ipv4Family, ipv6Family, tcp, established] = [2, 10, 6, 1];
 /** The places in a `struct nlmsghdr` and the `struct inet_diag_msg` that follows it. */
 const replyAt = { type: 4, state: 17, user: 80, end: 88 };
+/** The index of `lo`. A lookup with it also finds the sockets that are bound to that interface. */
+const loopbackInterface = 1;
+/** The id that a user namespace shows for every user outside it. */
+const overflowUser = 65534;
 
-/** The user who owns the other end of a connection, or null if that is not open on this machine. */
-export function peerUserOf(socket: Socket): number | null {
-  const request = requestFor(socket);
-  const file: number = request === null ? -1 : (openSocket?.(...netlink) ?? -1);
+type Ends = Record<"remoteAddress" | "localAddress", string> &
+  Record<"remotePort" | "localPort", number>;
+
+/** The kernel answers alike if it lacks the socket or sock_diag, so only a success tells. */
+let hasSockDiag = false;
+
+/** The user who owns the other end of a connection, or null if that is not known to be one here. */
+export function peerUserOf({ remoteAddress, remotePort, localAddress, localPort }: Socket) {
+  if (!remoteAddress || !remotePort || !localAddress || !localPort) return null;
+  const ends = { remoteAddress, remotePort, localAddress, localPort };
+  let user = diagnosedUserOf(ends);
+  hasSockDiag ||= user !== null;
+  if (!hasSockDiag && isLoopbackAddress(remoteAddress)) user = listedUserOf(ends);
+  const isAmbiguous = user === overflowUser && !/ 4294967295$/m.test(procText("self/uid_map"));
+  return isAmbiguous ? null : user;
+}
+
+export function diagnosedUserOf(ends: Ends): number | null {
+  const file: number = openSocket?.(...netlink) ?? -1;
   if (file < 0) return null;
-  const reply = Buffer.alloc(1024);
+  const [request, reply] = [requestFor(ends), Buffer.alloc(1024)];
   // The kernel answers within the call that sends the request.
-  send!(file, request, request!.length, 0);
+  send!(file, request, request.length, 0);
   const replyBytes = receive!(file, reply, reply.length, 0);
   close!(file);
   const isFound =
@@ -36,8 +57,7 @@ export function peerUserOf(socket: Socket): number | null {
 }
 
 /** A `struct nlmsghdr` and a `struct inet_diag_req_v2` that names the socket of the peer. */
-function requestFor({ remoteAddress, remotePort, localAddress, localPort }: Socket): Buffer | null {
-  if (!remoteAddress || !remotePort || !localAddress || !localPort) return null;
+function requestFor({ remoteAddress, remotePort, localAddress, localPort }: Ends): Buffer {
   const [source, destination] = [bytesOf(remoteAddress), bytesOf(localAddress)];
   const request = Buffer.alloc(72);
   request.writeUInt32LE(request.length, 0);
@@ -49,8 +69,32 @@ function requestFor({ remoteAddress, remotePort, localAddress, localPort }: Sock
   request.writeUInt16BE(localPort, 26);
   source.copy(request, 28);
   destination.copy(request, 44);
+  request.writeUInt32LE(loopbackInterface, 60);
   // INET_DIAG_NOCOOKIE: any socket with these addresses.
   return request.fill(0xff, 64);
+}
+
+/** The columns of a row: slot, its own end, the other end, state, three counters, user. */
+export function listedUserOf({ remoteAddress, remotePort, localAddress, localPort }: Ends) {
+  const [own, other] = [listedEnd(remoteAddress, remotePort), listedEnd(localAddress, localPort)];
+  const row = new RegExp(`: ${own} ${other} 0${established}(?: +\\S+){3} +(\\d+) `, "i");
+  const user = row.exec(procText("net/tcp") + procText("net/tcp6"))?.[1];
+  return user === undefined ? null : Number(user);
+}
+
+/** A pattern for an end as /proc shows it. An IPv6 socket shows an IPv4 address as a mapped one. */
+function listedEnd(address: string, port: number): string {
+  const bytes = bytesOf(address).swap32();
+  const mapped = bytes.length === 4 ? "(?:0{16}ffff0000)?" : "";
+  return `${mapped}${bytes.toString("hex")}:${port.toString(16).padStart(4, "0")}`;
+}
+
+function procText(path: string): string {
+  try {
+    return readFileSync(`/proc/${path}`, "latin1");
+  } catch {
+    return "";
+  }
 }
 
 function bytesOf(address: string): Buffer {

@@ -343,7 +343,7 @@ export const volumeRoutes = {
       name,
       to: about(
         z.union([z.enum(["everyone", "loopback"]), initiatorName]),
-        "a host's iSCSI name; everyone; or loopback: hosts on this machine",
+        "a host's iSCSI name; everyone; or loopback: root and the brick's user, at portals on loopback",
       ),
       lun: about(
         lun.nullable().optional(),

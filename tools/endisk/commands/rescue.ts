@@ -37,7 +37,10 @@ export function addRescue(endisk: Command): void {
     )
     .option("--list", "show the volumes and how complete they are (default without VOLUME)")
     .option("--to <FILE>", "write the volume to a file, a block device or - (standard output)")
-    .option("--portal <HOST:PORT>", "offer the volume over iSCSI on this machine, read-only")
+    .option(
+      "--portal <HOST:PORT>",
+      "offer it over iSCSI to root and you on this machine, read-only",
+    )
     .option(...recoveryKeyOption)
     .option("--master-key-file <FILE>", "a brick's master key; may be repeated", gather);
   withPastOptions(withDestinationOptions(command))

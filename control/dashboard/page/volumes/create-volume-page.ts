@@ -93,7 +93,7 @@ export function CreateVolumePage() {
             hosts.includes(newHostChoice)
               ? html`<div class="inset"><${HostFields} input=${newHost} onInput=${setNewHost} /></div>`
               : hosts.length === 0 &&
-                html`<p class="hint">Without a host, ${(project ?? session.project) ? "nobody" : "only the bricks' own machines"} may use it.</p>`
+                html`<p class="hint">Without a host, ${(project ?? session.project) ? "nobody" : "only root and the brick's user at loopback portals"} may use it.</p>`
           }
         </fieldset>
         <label class="check"><input type="checkbox" checked=${input.snapshots}

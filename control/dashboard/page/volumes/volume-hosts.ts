@@ -14,7 +14,7 @@ import { AllowHost } from "./allow-host.ts";
 
 const accessTexts: Readonly<Record<Volume["access"], string>> = {
   everyone: "Everyone on the network may use it, without a password.",
-  loopback: "Everyone on the bricks' own machines may use it; nobody on the network.",
+  loopback: "Only root and the brick's user may use it, at portals on loopback.",
   named: "Only these hosts may use it.",
   nobody: "Nobody may use it until you allow a host.",
 };

@@ -529,7 +529,7 @@ function announce(
     say("Hosts need permission to log in at this address:");
     say(`  ${endisk} host add HOST --generate ${data}`);
     say(`  ${endisk} volume allow ${name} HOST ${data}`);
-  }
+  } else say("Run these as this user or as root. Other users need a host with CHAP.");
   const dashboard = isLoopback(plan.api.host)
     ? `http://${apiOf(plan, numbers[0]!)}`
     : `${endisk} login ${data} prints a link`;
