@@ -60,6 +60,7 @@ function buildStandIn(lab: Lab): Promise<void> {
   return lab.prepare(`
     mkdir ${lab.folder}/stand-in; cd ${lab.folder}/stand-in
     mkdir -p DEBIAN etc/pve/qemu-server usr/share/perl5
+    echo a stand-in >etc/pve/pve-root-ca.pem
     cp -r ${standInFolder}/PVE usr/share/perl5; cp -r ${standInFolder}/bin usr
     printf '%s\\n' 'Package: libpve-storage-perl' 'Version: 9.1' 'Architecture: all' \
       'Maintainer: nobody' 'Description: a stand-in' >DEBIAN/control

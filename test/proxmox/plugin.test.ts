@@ -17,7 +17,7 @@ import { after, before, test } from "node:test";
 import { KiB, MiB } from "../../brick/sizes.ts";
 import { tokenClient } from "../../control/api/client/token-client-io.ts";
 import { loopbackCertificate } from "../../control/notify/testing/receivers-io.ts";
-import { tokenPathOf } from "../../tools/proxmox/config-folder-io.ts";
+import { proxmoxIdOf, tokenPathOf } from "../../tools/proxmox/config-folder-io.ts";
 import { Storage } from "../../tools/proxmox/storage-io.ts";
 import { expireUndoSnapshots, undoCountMax } from "../../tools/proxmox/undo-snapshots.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
@@ -370,6 +370,7 @@ test("a project has one storage and one token, and no other project takes its na
 test("a second cluster of Proxmox gets no disks by the first one's token", async () => {
   const [folder, path] = [join(bricks.folder, "second"), tokenPathOf(pve.folder, "fast")];
   mkdirSync(folder);
+  await assert.rejects(proxmoxIdOf(folder), /pve-root-ca.pem is missing/);
   writeFileSync(join(folder, "pve-root-ca.pem"), "the second cluster's");
   const refusal = /another cluster of Proxmox keeps its disks in project fast/;
   const add = ["proxmox", "add", "fast", "--token-file", path, "--config-dir", folder];
@@ -382,6 +383,24 @@ test("a second cluster of Proxmox gets no disks by the first one's token", async
 
   writeFileSync(join(pve.folder, "pve-root-ca.pem"), "a renewed one");
   await connect(pve.folder);
+});
+
+test("a reinstalled Proxmox gets its disks back by the commands that its refusal names", async (t) => {
+  await pve.add("again");
+  await call("alloc_image again 100 raw - 1024");
+  const [idPath, out] = [join(pve.folder, "priv/endisk.id"), join(bricks.folder, "again.token")];
+  const id = readFileSync(idPath);
+  t.after(() => writeFileSync(idPath, id));
+  rmSync(idPath);
+  writeFileSync(join(pve.folder, "pve-root-ca.pem"), "the new installation's");
+  await assert.rejects(
+    new Storage("again", pve.folder, assert.fail).connect(new AbortController().signal),
+    /`endisk proxmox token again --replace --out FILE`/,
+  );
+  const token = ["proxmox", "token", "again", "--replace", "--out", out, "--data", bricks.data];
+  await pve.run(endiskPath, ...token);
+  await pve.add("again", "--token-file", out);
+  assert.match(JSON.stringify(await call("list_images again")), /again:vm-100-disk-0/);
 });
 
 test("a storage is given neither an empty project nor another's by a guess", async () => {

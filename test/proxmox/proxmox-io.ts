@@ -31,6 +31,7 @@ export class Proxmox {
     this.folder = join(this.bricks.folder, "pve");
     this.socket = join(this.folder, "agent.sock");
     mkdirSync(this.folder);
+    writeFileSync(join(this.folder, "pve-root-ca.pem"), "the first cluster's");
     const plugin = join(import.meta.dirname, "../../tools/proxmox/EndiskPlugin.pm");
     cpSync(plugin, join(this.folder, "PVE/Storage/Custom/EndiskPlugin.pm"));
   }

@@ -45,7 +45,7 @@ export async function bindToken({ api, project }: Cluster, client: string): Prom
   const reply = await api("POST /v1/api-tokens/{name}/bind", { name, client });
   if (hasFault(reply, "not_found", "forbidden", "conflict")) return false;
   if (hasFault(reply, "exists")) {
-    const message = `another cluster of Proxmox keeps its disks in project ${project}; choose another project, or take this one from it with \`endisk proxmox token ${project} --replace\``;
+    const message = `another cluster of Proxmox keeps its disks in project ${project}; choose another project, or, if that cluster is gone or was reinstalled, run \`endisk proxmox token ${project} --replace --out FILE\` at a brick, and \`endisk proxmox add STORAGE --token-file FILE\` here`;
     throw new CommandError(exitCode.conflict, message);
   }
   unwrap(reply);

@@ -63,7 +63,14 @@ export async function proxmoxIdOf(configFolder: string): Promise<string> {
   const path = join(configFolder, "priv/endisk.id");
   const known = /^[0-9a-f]{32}$/m.exec(await configText(path))?.[0];
   if (known !== undefined) return known;
-  const id = hash("sha256", await configText(join(configFolder, "pve-root-ca.pem"))).slice(0, 32);
+  const authorityPath = join(configFolder, "pve-root-ca.pem");
+  const authority = await configText(authorityPath);
+  // The folder is empty while pve-cluster restarts. An id made then would be every cluster's.
+  if (authority === "") {
+    const message = `${authorityPath} is missing; see \`systemctl status pve-cluster\``;
+    throw new CommandError(exitCode.unavailable, message);
+  }
+  const id = hash("sha256", authority).slice(0, 32);
   await writeConfig(path, `${id}\n`);
   return id;
 }
