@@ -26,7 +26,10 @@ export interface Concerns {
   readonly projects?: readonly string[];
   readonly receivers?: readonly string[];
   readonly certificates?: readonly "browsers"[];
+  readonly everything?: readonly "all"[];
 }
+
+export const ofEverything: Concerns = { everything: ["all"] };
 
 export function backupStatusKey(uuid: string, repositoryName: string): string {
   return `${uuid} ${repositoryName}`;

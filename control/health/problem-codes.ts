@@ -53,6 +53,7 @@ export const problemTable = {
   copies_together: ["warning", "A machine or rack has all copies of some data or map shard."],
   split_brain: ["warning", "A brick that `endisk force-quorum` expelled has run again."],
   command_skipped: ["warning", "No brick could apply a command, so all of them skipped it."],
+  health_unknown: ["warning", "A health check has failed, so some problems may not be shown."],
   shards_unavailable: ["critical", "Some map shards have no complete replica that is up."],
   shards_unled: ["warning", "Some map shards have no primary; the failover takes seconds."],
   shards_degraded: ["warning", "Some map shards are under-replicated."],

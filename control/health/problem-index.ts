@@ -1,6 +1,6 @@
 import type { ResourceProblem } from "../api/resources/fields.ts";
 import { severities } from "../state/events.ts";
-import type { Concerns } from "./concerns.ts";
+import { type Concerns, ofEverything } from "./concerns.ts";
 import type { Finding } from "./health-input.ts";
 import { meaningOf, problemSeverity } from "./problem-codes.ts";
 
@@ -50,7 +50,7 @@ export class ProblemIndex {
 
   /** The worst first. Each cause is listed once, by the worst that it does to these resources. */
   about(resources: Concerns): ResourceProblem[] | undefined {
-    const entries = keysByKind(resources).flatMap(([kind, keys]) =>
+    const entries = keysByKind({ ...resources, ...ofEverything }).flatMap(([kind, keys]) =>
       keys.flatMap((key) => this.#entries.get(kind)?.get(key) ?? []),
     );
     if (entries.length === 0) return undefined;

@@ -1,4 +1,5 @@
 import { withMachineNames } from "../../brick/cluster/placement/machines.ts";
+import { printable, reasonOf } from "../../brick/printable.ts";
 import type { Problem } from "../api/resources/cluster-resources.ts";
 import { knownTime } from "../api/resources/fields.ts";
 import { severities } from "../state/events.ts";
@@ -13,6 +14,7 @@ import { memoryProblems } from "./bricks/memory-problems.ts";
 import { secretProblems } from "./bricks/secret-problems.ts";
 import { starvationProblems } from "./bricks/starvation-problems.ts";
 import { voterProblems } from "./bricks/voter-problems.ts";
+import { ofEverything } from "./concerns.ts";
 import type { Finding, HealthInput } from "./health-input.ts";
 import { limitProblems } from "./limit-problems.ts";
 import { mirrorProblems } from "./mirrors/mirror-problems.ts";
@@ -28,6 +30,39 @@ import { doubtProblems, lossProblems } from "./volumes/loss-problems.ts";
 import { mapProblems } from "./volumes/map-problems.ts";
 import { safeguardProblems } from "./volumes/safeguard-problems.ts";
 import { snapshotProblems } from "./volumes/snapshot-problems.ts";
+
+type Check = (facts: HealthInput) => Finding[];
+
+/** The order matters: a cause must come before its effects. */
+const checks: readonly Check[] = [
+  lossProblems,
+  starvationProblems,
+  linkProblems,
+  sickDiskProblems,
+  absenceProblems,
+  spaceProblems,
+  diskProblems,
+  (facts) => classProblems(Object.values(facts.state.bricks)),
+  brickProblems,
+  memoryProblems,
+  doubtProblems,
+  voterProblems,
+  domainProblems,
+  mapProblems,
+  unreachableProblems,
+  codeProblems,
+  serviceProblems,
+  projectProblems,
+  limitProblems,
+  snapshotProblems,
+  backupProblems,
+  mirrorProblems,
+  safeguardProblems,
+  secretProblems,
+  certificateProblems,
+  receiverProblems,
+  skippedProblems,
+];
 
 /** Problems that get no machine names added, because they quote an event that has them. */
 const quotingCodes: ReadonlySet<string> = new Set(["clone_refused", "split_brain"]);
@@ -47,36 +82,7 @@ export function problemsIn(groups: readonly Finding[][]): Problem[] {
 
 /** The findings, in one group for each cause. A group begins with its cause. */
 export function findingsOf(facts: HealthInput): Finding[][] {
-  // The order matters: a cause must come before its effects.
-  const findings = [
-    ...lossProblems(facts),
-    ...starvationProblems(facts),
-    ...linkProblems(facts),
-    ...sickDiskProblems(facts),
-    ...absenceProblems(facts),
-    ...spaceProblems(facts),
-    ...diskProblems(facts),
-    ...classProblems(Object.values(facts.state.bricks)),
-    ...brickProblems(facts),
-    ...memoryProblems(facts),
-    ...doubtProblems(facts),
-    ...voterProblems(facts),
-    ...domainProblems(facts),
-    ...mapProblems(facts),
-    ...unreachableProblems(facts),
-    ...codeProblems(facts),
-    ...serviceProblems(facts),
-    ...projectProblems(facts),
-    ...limitProblems(facts),
-    ...snapshotProblems(facts),
-    ...backupProblems(facts),
-    ...mirrorProblems(facts),
-    ...safeguardProblems(facts),
-    ...secretProblems(facts),
-    ...certificateProblems(facts),
-    ...receiverProblems(facts),
-    ...skippedProblems(facts),
-  ];
+  const findings = checks.flatMap((check) => foundBy(check, facts));
   const named = (text: string) => withMachineNames(facts.state, text);
   return groupedByCause(
     findings.map((finding) => ({
@@ -85,6 +91,25 @@ export function findingsOf(facts: HealthInput): Finding[][] {
       advice: named(finding.advice),
     })),
   );
+}
+
+/** Attaching a volume reads it with its problems. A bug in one check must not prevent that. */
+function foundBy(check: Check, facts: HealthInput): Finding[] {
+  try {
+    return check(facts);
+  } catch (error) {
+    return [
+      {
+        code: "health_unknown",
+        concerns: ofEverything,
+        subject: "cluster",
+        what: `there may be problems that are not shown: ${check.name || "a check"} failed with "${printable(reasonOf(error))}"`,
+        sinceMs: 0,
+        doing: "the other checks go on, and volumes are not affected",
+        advice: "report this as a bug in END, with the file that `endisk report` writes",
+      },
+    ];
+  }
 }
 
 function groupedByCause(findings: readonly Finding[]): Finding[][] {

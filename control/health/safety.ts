@@ -41,6 +41,7 @@ const unsafeCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "data_in_doubt",
   "data_unreachable",
   "shards_unavailable",
+  "health_unknown",
 ]);
 
 /** True only if the data is known to be safe, apart from damage that no read or scrub has found. */

@@ -11,7 +11,7 @@ import {
 } from "../../../brick/cluster/records/backups.ts";
 import { matchesSelector, selectorText } from "../../../brick/cluster/records/selectors.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
-import { counted, listText } from "../../state/counted-text.ts";
+import { counted, isAre, listText } from "../../state/counted-text.ts";
 import {
   exposureObstacle,
   missingSchedules,
@@ -275,7 +275,7 @@ function damagedBackups({ state }: HealthInput): Finding[] {
       code: "backups_damaged",
       concerns: ofDamaged(state, state.repositories[name]!),
       subject: `repository ${name}`,
-      what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read completely, or are gone`,
+      what: `${counted(damagedCount, "backup")} in repository ${name} cannot be read completely, or ${isAre(damagedCount)} gone`,
       sinceMs: tendedMs,
       doing: "the other backups are not affected",
       advice: `\`endisk repository verify ${name}\` names them; back up again what you need`,

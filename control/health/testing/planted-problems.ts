@@ -187,6 +187,10 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
   copies_together: [layout("aab"), `brick 1, brick 2, ${volumes}`],
   split_brain: [(facts) => noted(facts, "split_brain", "cluster", 5), ""],
   command_skipped: [(facts) => noted(facts, "command_skipped", "cluster", 5), ""],
+  health_unknown: [
+    state({ journalSpaceFreed: null as never }),
+    `brick 1, brick 2, brick 3, ${volumes}, snapshot noon, snapshot schedule, journal of disk0, ${repository}, mirror db, site oslo, project lab, receiver ops, certificate`,
+  ],
   shards_unavailable: [steps(down, (facts) => withShards(facts, { members: [3] })), "volume disk0"],
   shards_unled: [(facts) => withShards(facts, { primaryBoot: 0 }), "volume disk0"],
   shards_degraded: [(facts) => withShards(facts, { members: [1] }), "volume disk0"],

@@ -113,7 +113,7 @@ async function sendTest(given: string, options: AdminOptions): Promise<void> {
   print(options, reply, () => `brick ${brick} has delivered a test message to ${name}`);
 }
 
-export function receiversText(receivers: readonly Receiver[]): string {
+function receiversText(receivers: readonly Receiver[]): string {
   if (receivers.length === 0) return "nobody is told of problems; `endisk notify add` changes that";
   const rows = receivers.map(({ name, kind, afterSeconds, messages, open, fault, mail }) => [
     name,

@@ -150,7 +150,7 @@ function ofQuota(used: number, most: number | undefined, text: (n: number) => st
   return `${text(used)} of ${text(most)}${used > most ? " (over)" : ""}`;
 }
 
-export function projectsText(projects: readonly Project[]): string {
+function projectsText(projects: readonly Project[]): string {
   if (projects.length === 0) return "no projects; `endisk project create` makes one";
   const rows = projects.map((project) => Object.values(columns).map((cell) => cell(project)));
   return resourceTable(Object.keys(columns), rows, projects);

@@ -273,7 +273,7 @@ function checksText(checks: readonly StoreCheck[]): string {
   return table(["", "tried", "result"], rows);
 }
 
-export function repositoriesText(repositories: readonly Repository[]): string {
+function repositoriesText(repositories: readonly Repository[]): string {
   if (repositories.length === 0) return "no repositories";
   const rows = repositories.map((one) => [
     one.name,

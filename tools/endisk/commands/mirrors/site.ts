@@ -131,7 +131,7 @@ async function set(given: string, options: SetOptions): Promise<void> {
   print(options, site, () => sitesText([site]));
 }
 
-export function sitesText(sites: readonly Site[]): string {
+function sitesText(sites: readonly Site[]): string {
   if (sites.length === 0) return "no sites; `endisk site token` begins a pairing";
   const rows = sites.map(({ name, answers, mirrors, quotaBytes, mayTakeOver, addresses }) => [
     name,

@@ -11,6 +11,7 @@ import type {
 import { snapshotName, volumeName } from "../../../../control/state/values.ts";
 import { exactTimeText, timeText } from "../../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
+import { resourceTable } from "../../command-line/resource-table.ts";
 import { table } from "../../command-line/table.ts";
 import { futureTimeSchema, keepSchema } from "../../command-line/time-options.ts";
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
@@ -174,7 +175,8 @@ function snapshotsText(snapshots: readonly Snapshot[]): string {
     onlyBytes === undefined ? "-" : sizeText(onlyBytes),
     lockedUntil === undefined ? "" : timeText(lockedUntil),
   ]);
-  const listed = table(["snapshot", "volumes", "taken", "deleting frees", "locked until"], rows);
+  const heads = ["snapshot", "volumes", "taken", "deleting frees", "locked until"];
+  const listed = resourceTable(heads, rows, snapshots);
   const gone = snapshots.flatMap(({ members }) => members.filter(({ destroyed }) => destroyed));
   const uuids = [...new Map(gone.map(({ name, uuid }) => [uuid, [name, uuid]])).values()];
   return gone.length === 0 ? listed : `${listed}\n\n${table(["destroyed volume", "uuid"], uuids)}`;
@@ -187,7 +189,7 @@ function schedulesText(schedules: readonly Schedule[]): string {
     keepText(keep),
     newestAt === undefined ? "none yet" : timeText(newestAt),
   ]);
-  return table(["scheduled volumes", "keeps", "newest snapshot"], rows);
+  return resourceTable(["scheduled volumes", "keeps", "newest snapshot"], rows, schedules);
 }
 
 export function journalsText(journals: readonly Journal[]): string {
@@ -214,5 +216,5 @@ export function journalsText(journals: readonly Journal[]): string {
       ({ volume, graceEndsAt }) =>
         `volume ${volume} keeps its former window until ${timeText(graceEndsAt!)}; --now ends that`,
     );
-  return [table(heads, rows), ...graces].join("\n");
+  return [resourceTable(heads, rows, journals), ...graces].join("\n");
 }
