@@ -2,6 +2,7 @@ import type { BrickNumber } from "../sizes.ts";
 import { ownBranch } from "./branch-numbers.ts";
 import {
   type ClusterState,
+  keptVolume,
   keptVolumes,
   type Point,
   type SnapshotRecord,
@@ -360,35 +361,36 @@ function sharedForm(a: ColdForm, b: ColdForm): ColdForm {
   };
 }
 
+/**
+ * Snapshots inherit their volume's copy count and pinned brick. A change to either replaces the
+ * snapshot records, which invalidates the caches below.
+ */
 function snapshotReaders(
   state: ClusterState,
   snapshots: readonly Pick<SnapshotRecord, "volumes">[],
 ): Reader[] {
-  const kept = keptByUuid(state);
   return snapshots.flatMap(({ volumes }) =>
     Object.entries(volumes).map(([uuid, { branch, generation, origins }]) => {
-      return { ...redundancyOf(kept.get(uuid)), points: [{ branch, generation }, ...origins] };
+      return {
+        ...redundancyOf(keptVolume(state, uuid)),
+        points: [{ branch, generation }, ...origins],
+      };
     }),
   );
 }
 
 function journalReaders(state: ClusterState): Reader[] {
-  const kept = keptByUuid(state);
   return Object.entries(state.journals).flatMap(([uuid, { lines }]) =>
     lines.map((line) => {
       const recoveryPoints = lineSummary(line).generations;
       const oldest = { branch: line.branch, generation: recoveryPoints[0]! };
-      return { ...redundancyOf(kept.get(uuid)), points: [oldest, ...line.origins], recoveryPoints };
+      return {
+        ...redundancyOf(keptVolume(state, uuid)),
+        points: [oldest, ...line.origins],
+        recoveryPoints,
+      };
     }),
   );
-}
-
-/**
- * Indexes volumes by uuid, because snapshots inherit their volume's copy count and pinned brick. A
- * change to either replaces the snapshot records, which invalidates the caches below.
- */
-function keptByUuid(state: ClusterState): ReadonlyMap<string, VolumeRecord> {
-  return new Map(keptVolumes(state).map((volume) => [volume.uuid, volume]));
 }
 
 /**

@@ -20,11 +20,20 @@ export type Verdict =
       readonly reason: "garbage" | "absent brick" | "deleted volumes" | "rebalancing";
     };
 
+type Writer = { readonly copies: number; readonly degradedWrites: boolean };
+
+/** On a full cluster a verdict looks at all volumes and snapshots, and status asks for each volume. */
+const verdicts = new WeakMap<ClusterState, Verdict[]>();
+
 /** What happens to a write of new data to this volume, as far as space decides it. */
-export function verdict(
-  state: ClusterState,
-  volume: { readonly copies: number; readonly degradedWrites: boolean },
-): Verdict {
+export function verdict(state: ClusterState, volume: Writer): Verdict {
+  if (!verdicts.has(state)) verdicts.set(state, []);
+  const [known, at] = [verdicts.get(state)!, 2 * volume.copies + (volume.degradedWrites ? 1 : 0)];
+  known[at] ??= newVerdict(state, volume);
+  return known[at];
+}
+
+function newVerdict(state: ClusterState, volume: Writer): Verdict {
   const fills = Object.values(state.bricks).filter(isLasting).map(fillOf);
   const fits =
     fills.every((fill) => fill === "open") ||

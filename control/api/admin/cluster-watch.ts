@@ -1,4 +1,4 @@
-import { isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { isReachable, volumesIn } from "../../../brick/cluster/cluster-state.ts";
 import { isRecovered } from "../../health/bricks/stopping.ts";
 import { problemSeverity } from "../../health/problem-codes.ts";
 import { ProblemIndex } from "../../health/problem-index.ts";
@@ -27,12 +27,17 @@ import type { Activity, AllStats } from "./views.ts";
 
 /** How long the bricks' answers are reused, however many dashboards are open. */
 const cacheMs = 1000;
+/**
+ * Finding the problems takes about 3 µs for each volume and snapshot, on a thread that serves hosts.
+ * So a large cluster reuses them for a while after a change, which keeps that near 3 % of the time.
+ */
+const reuseMsPerRecord = 0.1;
 const noStats: AllStats = new Map();
 
 /** Cached views of the whole cluster for the dashboard. They work without a quorum, too. */
 export class ClusterWatch {
   readonly #node: BrickNode;
-  readonly #indexes = new WeakMap<AllStats, { state: object; atMs: number; index: ProblemIndex }>();
+  #indexes = new WeakMap<AllStats, { state: object; atMs: number; index: ProblemIndex }>();
 
   constructor(node: BrickNode) {
     this.#node = node;
@@ -64,12 +69,14 @@ export class ClusterWatch {
     return noLeader === undefined && isRecovered({ state: this.#node.control.state(), stats });
   });
 
-  /** The problems of the present state, by resource. Without `stats`, only those of the state. */
+  /** The problems, by resource. Without `stats`, only those of the state. */
   problemIndex(stats: AllStats = noStats): ProblemIndex {
     const node = this.#node;
     const [state, atMs] = [node.control.state(), node.platform.clock.nowMs()];
     const last = this.#indexes.get(stats);
-    if (last?.state === state && atMs - last.atMs < cacheMs) return last.index;
+    const recordCount = volumesIn(state.volumes).length + state.snapshots.length;
+    const reuseMs = last?.state === state ? cacheMs : Math.floor(recordCount * reuseMsPerRecord);
+    if (last !== undefined && atMs - last.atMs < Math.min(cacheMs, reuseMs)) return last.index;
     const index = new ProblemIndex(findingsOf(healthInput({ node, stats })));
     this.#indexes.set(stats, { state, atMs, index });
     return index;
@@ -78,6 +85,8 @@ export class ClusterWatch {
   /** The whole cluster, or what a project may see of it. */
   async live(project?: string): Promise<Live> {
     const reports = await this.reports();
+    // A page fetches its lists again when this has news, so they must not be older.
+    this.#indexes = new WeakMap();
     const status =
       project === undefined
         ? clusterStatus(reports, reports.noLeader)

@@ -1,6 +1,7 @@
 import {
   type ClusterState,
   keptVolumes,
+  type SnapshotRecord,
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import {
@@ -21,7 +22,6 @@ import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { bricksText, counted, listText } from "../../state/counted-text.ts";
 import { mirrorUsing } from "../../state/mirrors/mirror-rules.ts";
-import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
 import { lossPrefix } from "../../state/values.ts";
 import { ofAllVolumes } from "../concerns.ts";
 import { causesOf, diskOf, type Finding, type HealthInput, notedAt } from "../health-input.ts";
@@ -35,6 +35,22 @@ const snapshotsNamedMax = 8;
 
 export function lossProblems(facts: HealthInput): Finding[] {
   return [lostMaps, lostChunks, incompleteCopies, lastCopies].flatMap((find) => find(facts));
+}
+
+/** A cache, because a loss makes status ask for the snapshots of every volume. */
+const snapshotIndexes = new WeakMap<object, Map<string, [string, SnapshotRecord][]>>();
+
+function snapshotsOf({ snapshots }: ClusterState, uuid: string): SnapshotRecord[] {
+  if (!snapshotIndexes.has(snapshots)) {
+    const pairs = snapshots.flatMap((snapshot) =>
+      Object.keys(snapshot.volumes).map((member): [string, SnapshotRecord] => [member, snapshot]),
+    );
+    snapshotIndexes.set(
+      snapshots,
+      Map.groupBy(pairs, ([member]) => member),
+    );
+  }
+  return (snapshotIndexes.get(snapshots)!.get(uuid) ?? []).map(([, snapshot]) => snapshot);
 }
 
 function lastCopies({ state }: HealthInput): Finding[] {

@@ -11,7 +11,7 @@ import { SimMachineClock } from "../platform/sim-clock.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { apiAt, resultOf } from "../testing/sim-api.ts";
 
-/** Real failures reach the resources. control/health/planted-problems.test.ts has every code. */
+/** Real failures reach resources. control/health/planted-problems.slow.test.ts has all codes. */
 
 const second = 1000;
 

@@ -8,7 +8,7 @@ import type { ResourceProblem } from "../api/resources/fields.ts";
 import type { HealthInput } from "./health-input.ts";
 import { meaningOf } from "./problem-codes.ts";
 import { withState } from "./testing/healthy-input.ts";
-import { brickWith, furnishedInput } from "./testing/planted-cluster.ts";
+import { brickWith, furnishedInput, ids } from "./testing/planted-cluster.ts";
 import { plantedProblems } from "./testing/planted-problems.ts";
 
 /** Plants each problem, and looks at every resource through the real routes. */
@@ -145,19 +145,71 @@ test("each resource that a GET answers with carries its problems, unless none ca
   assert.deepEqual(new Set(answered), new Set([...Object.keys(resourceKinds), ...unconcerned]));
 });
 
-test("a problem of thousands of volumes has one text, which does not change with its figures", async () => {
+/** Adds volumes, each with a snapshot, schedules and a backup. `reads` counts uses of their fields. */
+function largeInput(count: number, reads = { count: 0 }): HealthInput {
   const well = furnishedInput();
-  const many = Array.from({ length: 2000 }, (_, at) => {
-    const volume = {
-      ...well.state.volumes.other!,
-      name: `v${at}`,
-      uuid: `${at}`.padStart(32, "f"),
-    };
-    return [volume.name, volume];
+  const { state } = well;
+  const get = (record: object, field: string | symbol) => {
+    reads.count += 1;
+    return Reflect.get(record, field);
+  };
+  const many = <Item extends object>(make: (uuid: string, at: number) => Item) =>
+    Array.from({ length: count }, (_, at) => {
+      return new Proxy<Item>(make(`${at}`.padStart(32, "f"), at), { get });
+    });
+  const [noon, own] = [state.snapshots[0]!, state.volumes.other!];
+  const volumes = many((uuid, at) => ({ ...own, name: `v${at}`, uuid, branch: 10 + at }));
+  const snapshots = many((uuid, at) => {
+    const point = { ...noon.volumes[ids.disk0]!, branch: 10 + at };
+    return { ...noon, id: uuid, volumes: { [uuid]: point } };
   });
-  const large = withState(well, {
-    volumes: { ...well.state.volumes, ...Object.fromEntries(many) },
+  const scheduled = <Rule extends object>(rules: readonly Rule[]) =>
+    rules.concat(many((uuid) => ({ ...rules[0]!, uuids: [uuid] })));
+  return withState(well, {
+    volumes: { ...state.volumes, ...Object.fromEntries(volumes.map((it) => [it.name, it])) },
+    snapshots: [noon, ...snapshots],
+    schedules: scheduled(state.schedules),
+    backupSchedules: scheduled(state.backupSchedules),
+    backedUp: state.backedUp.concat(many((uuid) => ({ ...state.backedUp[0]!, uuid }))),
   });
+}
+
+test("with any problem, four times as many volumes take about four times the work", async () => {
+  const readsOf = async (plant: (facts: HealthInput) => HealthInput, count: number) => {
+    const reads = { count: 0 };
+    await get(apiAt(brickWith(plant(largeInput(count, reads)))), "GET /v1/live");
+    return reads.count;
+  };
+  const steep = [];
+  for (const [code, [plant]] of Object.entries(plantedProblems)) {
+    if ((await readsOf(plant, 80)) > 4.5 * (await readsOf(plant, 20))) steep.push(code);
+  }
+  assert.deepEqual(steep, []);
+});
+
+test("a large cluster does not look for all problems again after each change", async () => {
+  const reads = { count: 0 };
+  let { state, ...facts } = largeInput(1000, reads);
+  const node = brickWith({ state, ...facts });
+  Object.assign(node.control, { state: () => state });
+  const api = apiAt(node);
+  const codesNow = async () =>
+    (await get(api, "GET /v1/projects/{name}", { name: "lab" })).problems?.map(({ code }) => code);
+  assert.equal(await codesNow(), undefined);
+  const first = reads.count;
+  state = plantedProblems.quota_near[0]({ state, ...facts }).state;
+  await codesNow();
+  assert.ok(reads.count - first < first / 4);
+  // The page fetches its lists again when the stream has news, so they must not be older.
+  await get(api, "GET /v1/live");
+  assert.deepEqual(await codesNow(), ["quota_near"]);
+  state = plantedProblems.quota_reached[0]({ state, ...facts }).state;
+  Object.assign(node.platform.clock, { nowMs: () => 1000 });
+  assert.deepEqual(await codesNow(), ["quota_reached"]);
+});
+
+test("a problem of thousands of volumes has one text, which does not change with its figures", async () => {
+  const large = largeInput(2000);
   const api = apiAt(brickWith(plantedProblems.copies_missing[0](large)));
   const { problems } = await get(api, "GET /v1/volumes/{name}", { name: "v7" });
   assert.equal(problems?.[0]?.what, meaningOf("copies_missing"));
