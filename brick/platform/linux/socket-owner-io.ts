@@ -5,8 +5,8 @@ import { cFunction } from "./c-function.ts";
 
 /**
  * Every local user can connect from a loopback address, so the address proves nothing. The kernel
- * knows who owns the socket at the other end, and tells through sock_diag(7). Some kernels and sandboxes
- * lack that. There, /proc lists all sockets, which takes much longer.
+ * knows who owns the socket at the other end, and tells through sock_diag(7). Some kernels and
+ * sandboxes lack that. There, /proc lists all sockets, which takes much longer.
  */
 
 const openSocket = cFunction("int socket(int domain, int type, int protocol)");
