@@ -1,13 +1,14 @@
-import { pauseMsMax } from "../wire/limits.ts";
-import type { ScsiTask } from "./session-state.ts";
+import { pauseMsMax, silenceMsMax } from "../wire/limits.ts";
+import { sendPing } from "./outgoing-pdus.ts";
+import type { ScsiTask, Session } from "./session-state.ts";
 
 /**
  * A command that has its data may still have to wait:
  *
  * - until its session is a holder of the volume, so that the cluster knows every host which has
  *   seen the disk;
- * - after a long silence, until the host answers a new ping. The network may have held a write
- *   while the host gave the connection up, and wrote newer data through another portal.
+ * - after a long silence, until the host answers a new ping. The network or this portal may have
+ *   held a write while the host gave the connection up, and wrote newer data through another one.
  */
 
 /** Pauses the task if it may not run yet. A unit's later tasks queue up behind it. */
@@ -23,9 +24,19 @@ export function mustPause(task: ScsiTask): boolean {
 
 function isBlocked({ session, nexus, lun, reads, row }: ScsiTask): boolean {
   if (nexus === null || session.luns.get(lun!)?.nexus !== nexus) return false;
-  if (!reads && session.probeTag !== null) return true;
+  if (!reads && awaitsProbe(session)) return true;
   // INQUIRY and REPORT LUNS tell nothing of the data, and must work without a quorum.
   return !row?.runWithoutUnit && nexus.hold?.isRecorded() === false;
+}
+
+/** Whether the host must first answer a ping. Sends one if the host has fallen silent. */
+function awaitsProbe(session: Session): boolean {
+  const { connection, portalGroup } = session;
+  if (session.probeTag !== null) return true;
+  if (portalGroup.clock.nowMs() - connection.lastReceivedMs <= silenceMsMax) return false;
+  session.probeTag = sendPing(session);
+  connection.wake();
+  return true;
 }
 
 function isBehindPaused(task: ScsiTask): boolean {
