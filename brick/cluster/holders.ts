@@ -7,7 +7,7 @@ import type { OrphanedSession } from "./orphans.ts";
  * its queued writes. A portal forgets such a host, and may itself be dead. So the cluster state
  * lists the holders of each volume, and no command reaches a volume before its session is listed.
  *
- *     connected ──logout, or a close by the host──▶ gone
+ *     connected ──logout, or a program's close──▶ gone
  *        │  ▲
  *        ▼  │ timeout, dead or stopping brick; a new login
  *       away ──`volume forget-host`, or the host's last logout──▶ gone
@@ -59,6 +59,14 @@ const randomIsid = /,i,0x[89ab][0-9a-f]{11}$/;
  */
 export function holderPortOf(initiatorPort: string): string {
   return initiatorPort.replace(randomIsid, ",i,0x800000000000");
+}
+
+/**
+ * Whether a close without a logout means that the host is done. A program that exits does that. The
+ * initiators of kernels have fixed ISIDs, and close a connection only to open it again.
+ */
+export function endsByClose(initiatorPort: string): boolean {
+  return randomIsid.test(initiatorPort);
 }
 
 /** Whether a login from `port` may continue the session of a holder or orphan with `lostPort`. */

@@ -8,12 +8,13 @@ import type { Owned } from "./records/projects.ts";
 export interface OrphanedSession extends Owned {
   /** The iSCSI TransportID: the initiator's name and ISID. A name alone stands for all ISIDs. */
   readonly initiatorPort: string;
-  /** The uuid of the volume that the session used, and the volume's name at the time. */
+  /** The volume that the session used. Empty if it has got another name and then other data. */
   readonly uuid: string;
+  /** The volume's name at the time. */
   readonly volume: string;
   /** The LUN that the volume had for this initiator at the cluster's common target. */
   readonly lun: number | null;
-  /** Set if it may not return to that volume either: its data were replaced, or access denied. */
+  /** Set if its host may not return to that volume: its data were replaced, or access denied. */
   readonly isFenced?: true;
   /** The grant with whose own secret the session logged in, if any. */
   readonly grant?: { readonly id: number; readonly fingerprint: string };

@@ -1,5 +1,10 @@
 import { type ClusterState, isHeld, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
-import { holderPortOf, holdersOf, mayBeReconnect } from "../../brick/cluster/holders.ts";
+import {
+  endsByClose,
+  holderPortOf,
+  holdersOf,
+  mayBeReconnect,
+} from "../../brick/cluster/holders.ts";
 import { initiatorNameOf } from "../../brick/logical-unit/iscsi-name.ts";
 import type { Clock } from "../../brick/platform/platform.ts";
 import { hasFeature } from "../../brick/rpc/feature-level.ts";
@@ -91,7 +96,7 @@ export class HoldKeeper implements Holds {
       },
       end: (how) => {
         this.#waiting.delete(hold);
-        this.#end(entry, use, how);
+        this.#end(entry, use, how === "closed" && !endsByClose(use.initiatorPort) ? "lost" : how);
       },
     };
     return hold;

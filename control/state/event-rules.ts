@@ -20,7 +20,7 @@ import type { Command, CommandOf } from "./commands.ts";
 import { bricksText, counted, limitsText, protectionName } from "./counted-text.ts";
 import type { EventKind } from "./event-kinds.ts";
 import type { EventDraft, Severity } from "./events.ts";
-import { fenceEvents } from "./hosts/event-rules-holders.ts";
+import { fenceEvents } from "./hosts/fenced-hosts.ts";
 import { mirrorEvents } from "./mirrors/event-rules-mirrors.ts";
 import { siteEvents } from "./mirrors/event-rules-sites.ts";
 import { projectEvents, quotaEvents } from "./projects/event-rules-projects.ts";

@@ -55,11 +55,28 @@ export const deletionMutants: readonly Mutant[] = [
       scenario: "a repeated allow keeps the terms that it does not name",
     },
   ]),
+  ...inFile("control/state/hosts/holder-commands.test.ts", [
+    {
+      name: "holders: a new path reaches replaced data",
+      file: "control/state/hosts/orphans.ts",
+      text: "isOfHost(lost, initiatorPort) :",
+      instead: "lost === initiatorPort :",
+      scenario:
+        "no other path of a host reaches replaced data, also if one logs out at that moment",
+    },
+    {
+      name: "holders: a session finds another volume at its old LUN",
+      file: "control/state/hosts/holder-fences.ts",
+      text: "had !== null && had !== has",
+      instead: "false",
+      scenario: "a session finds no other volume at a LUN that its volume has left",
+    },
+  ]),
   ...inFile("iscsi/session/session.test.ts", [
     {
       name: "holders: a write that the network held back lands",
       file: "iscsi/session/paused-tasks.ts",
-      text: "!reads && session.probeTag !== null",
+      text: "!reads && awaitsProbe(session)",
       instead: "false",
       scenario: "a write that comes after a long silence waits for the answer to a new ping",
     },

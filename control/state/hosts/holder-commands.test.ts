@@ -4,6 +4,7 @@ import { holdersOf } from "../../../brick/cluster/holders.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import { limits, limitsOfEach } from "../limits/limits.ts";
 import { deletion, TestCluster, uuid } from "../testing/test-cluster.ts";
+import { fencedHosts } from "./fenced-hosts.ts";
 import { holderRefusal, type SessionChange } from "./holder-commands.ts";
 import { isOrphaned } from "./orphans.ts";
 
@@ -41,6 +42,20 @@ class Scene extends TestCluster {
 
   isBarred(port: string): boolean {
     return isOrphaned(this.state, port, "disk");
+  }
+
+  /** The volumes at which status reports a fenced host. */
+  get reported(): string[] {
+    return fencedHosts(this.state).map(({ volume }) => volume.name);
+  }
+
+  allowAt(name: string, lun: number): void {
+    if (!this.state.initiators[host]) this.ok({ type: "setInitiator", name: host, chap: null });
+    this.ok({ type: "allowVolume", name, initiator: host, lun });
+  }
+
+  rename(name: string): void {
+    this.ok({ type: "renameVolume", uuid: disk, name, sessions: [] });
   }
 
   allow(fingerprint: number): void {
@@ -85,6 +100,54 @@ test("a fenced session stays out however long it waits, until its host starts an
   assert.equal(scene.isBarred(first), false);
 });
 
+test("no other path of a host reaches replaced data, also if one logs out at that moment", () => {
+  const scene = new Scene();
+  scene.note(1, first, "open");
+  scene.note(2, second, "open");
+  scene.ok(shrink);
+  scene.note(1, first, "loggedOut");
+  assert.deepEqual([scene.isBarred(`${host},i,0x00023d000003`), scene.reported], [true, ["disk"]]);
+  scene.note(2, second, "loggedOut");
+  assert.deepEqual([scene.isBarred(first), scene.reported], [false, []]);
+});
+
+test("a session finds no other volume at a LUN that its volume has left", () => {
+  const scene = new Scene();
+  scene.create("other", uuid(101));
+  scene.allowAt("disk", 3);
+  for (const is of ["open", "lost"] as const) scene.note(3, first, is);
+  for (const lun of [4, 5]) scene.allowAt("disk", lun);
+  scene.allowAt("other", 3);
+  const isBarred = () => isOrphaned(scene.state, first, "other", false);
+  scene.note(3, first, "open");
+  assert.deepEqual([isBarred(), scene.holders, scene.reported], [true, ["3"], ["other"]]);
+  scene.note(3, first, "loggedOut");
+  assert.equal(isBarred(), false);
+});
+
+test("a volume that gets its name back with other data does not take its old session", () => {
+  const scene = new Scene();
+  scene.note(3, first, "open");
+  scene.rename("aside");
+  scene.ok(shrink);
+  assert.equal(isOrphaned(scene.state, second, "aside"), false);
+  scene.rename("disk");
+  assert.deepEqual([scene.isBarred(first), scene.reported], [true, ["disk"]]);
+});
+
+test("a host that has got its volume back and has logged out is not fenced later", () => {
+  for (const undoes of [true, false]) {
+    const scene = new Scene();
+    scene.allowAt("disk", 3);
+    scene.note(3, first, "open");
+    scene.rename("aside");
+    if (undoes) scene.rename("disk");
+    for (const is of ["open", "loggedOut"] as const) scene.note(3, first, is);
+    scene.ok(shrink);
+    assert.equal(isOrphaned(scene.state, first, undoes ? "disk" : "aside"), false);
+  }
+});
+
 test("a session may return to its undeleted volume, unless the data are replaced first", () => {
   const scene = new Scene();
   scene.note(3, first, "open");
@@ -101,7 +164,9 @@ test("a denied node holds nothing, and gets in again with a new secret but not w
     scene.allow(1);
     for (const is of ["open", "lost"] as const) scene.note(3, first, is);
     scene.ok({ type: "denyVolume", name: "disk", initiator: host });
+    assert.deepEqual(scene.reported, []);
     scene.allow(fingerprint);
+    assert.deepEqual(scene.reported, fingerprint === 1 ? ["disk"] : []);
     assert.deepEqual([scene.holders, scene.isBarred(first)], [[], fingerprint === 1]);
   }
 });

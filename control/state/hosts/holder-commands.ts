@@ -6,6 +6,7 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import { type Holder, holdersByVolume, holdersOf } from "../../../brick/cluster/holders.ts";
+import type { OrphanedSession } from "../../../brick/cluster/orphans.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { sessionEnds } from "../../../brick/volume/holds.ts";
 import { type Applied, done, refuse } from "../command-result.ts";
@@ -15,7 +16,7 @@ import { type Fill, fillsOf, fillTexts } from "../limits/shares.ts";
 import { looseHosts, tenantOf } from "../limits/usage.ts";
 import { volumeName } from "../values.ts";
 import { accessRule } from "./access.ts";
-import { isBarredFrom, isOrphaned, withoutOrphans } from "./orphans.ts";
+import { isOfHost, isOrphaned, withoutStopped } from "./orphans.ts";
 
 /** The commands that add and remove the holders of volumes (brick/cluster/holders.ts). */
 
@@ -56,13 +57,14 @@ function noteSessions(state: ClusterState, { by, changes }: CommandOf<"noteSessi
     const holders = changedHolders(table.get(uuid) ?? [], change, by, state.wallTimeMs);
     table.set(uuid, holders);
     if (is === "open" || is === "lost") continue;
-    // The end of a session can cross the forced command that makes an orphan of it.
-    const isGone = (other: string) =>
-      is === "closed" ? other === port : isOfHost(other, port) && !hasHost(holders, port);
-    after = withoutOrphans(
-      after,
-      (orphan) => isGone(orphan.initiatorPort) && isBarredFrom(orphan, volume, name !== undefined),
-    );
+    // The end of a session can cross the forced command that fences it, and then says nothing of
+    // the host's other paths.
+    const isPortDone = holders.every((holder) => holder.port !== port);
+    const isHostDone = is === "loggedOut" && !hasHost(holders, port);
+    const hasStopped = ({ initiatorPort, uuid: known, isFenced }: OrphanedSession) =>
+      (isPortDone && initiatorPort === port) ||
+      (isHostDone && !(isFenced && known === uuid) && isOfHost(initiatorPort, port));
+    after = withoutStopped(after, volume, name !== undefined, hasStopped);
   }
   return done({ ...after, holders: [...table.values()].flat() }, state.version + 1);
 }
@@ -92,10 +94,6 @@ function changedHolders(
       if (hasHost(connected, port)) return others;
       return others.filter((other) => !isOfHost(other.port, port));
   }
-}
-
-function isOfHost(port: string, other: string): boolean {
-  return initiatorNameOf(port) === initiatorNameOf(other);
 }
 
 function hasHost(holders: readonly Holder[], port: string): boolean {
@@ -138,12 +136,7 @@ function forgetHost(state: ClusterState, { uuid, host }: CommandOf<"forgetHost">
   }
   const own = holdersOf(state, uuid).filter(({ port }) => isOfHost(port, host));
   const away = own.filter(({ awaySinceMs }) => awaySinceMs !== undefined);
-  const after = withoutOrphans(
-    state,
-    (orphan) =>
-      isOfHost(orphan.initiatorPort, host) &&
-      (isBarredFrom(orphan, volume) || (orphan.uuid === uuid && orphan.volume === volume.name)),
-  );
+  const after = withoutStopped(state, volume, true, (it) => isOfHost(it.initiatorPort, host));
   if (away.length === 0) return done(after);
   return done({ ...after, holders: state.holders!.filter((holder) => !away.includes(holder)) });
 }

@@ -10,7 +10,7 @@ import { isClosedToHosts, mirrorOf } from "../../../brick/cluster/records/mirror
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { accessRule } from "./access.ts";
-import { withOrphans } from "./orphans.ts";
+import { withOrphans, withTable } from "./orphans.ts";
 import { revokedUnit } from "./unit-commands.ts";
 
 /**
@@ -29,17 +29,31 @@ export function withHoldersFollowing(before: ClusterState, after: ClusterState):
     const holders = holdersOf(state, uuid);
     if (now?.name !== old.name) state = withoutHolders(state, old, holders);
     else if (isReplaced(before, after, old, now)) state = withFence(state, old);
-    else if (now !== old) {
-      const isDenied = ({ port }: Holder) =>
-        [true, false].some((loopback) => {
-          const login = { initiator: initiatorNameOf(port), loopback };
-          const [was, is] = [accessRule(before, old, login), accessRule(after, now, login)];
-          return was !== "refused" && is === "refused";
-        });
-      state = withoutHolders(state, old, holders.filter(isDenied), { isFenced: true });
-    }
+    else if (now !== old) state = withAccessFollowing(before, state, old, now);
   }
   return state;
+}
+
+/** Fences the holders that are denied. Those that lose a LUN must not find another volume there. */
+function withAccessFollowing(
+  before: ClusterState,
+  after: ClusterState,
+  old: VolumeRecord,
+  now: VolumeRecord,
+): ClusterState {
+  const isDenied = ({ port }: Holder) =>
+    [true, false].some((loopback) => {
+      const login = { initiator: initiatorNameOf(port), loopback };
+      const [was, is] = [accessRule(before, old, login), accessRule(after, now, login)];
+      return was !== "refused" && is === "refused";
+    });
+  const hasLostLun = ({ port }: Holder) => {
+    const [had, has] = [old, now].map(({ access }) => access[initiatorNameOf(port)]?.lun ?? null);
+    return had !== null && had !== has;
+  };
+  const denied = holdersOf(after, old.uuid).filter(isDenied);
+  const state = withoutHolders(after, old, denied, { isFenced: true });
+  return withOrphans(state, old, portsOf(holdersOf(state, old.uuid).filter(hasLostLun)));
 }
 
 /** Whether the data are no longer those that hosts know, or a mirror will overwrite them. */
@@ -59,15 +73,16 @@ function isReplaced(
 /** Bars all sessions that know the volume's data from it, and aborts their commands. */
 export function withFence(state: ClusterState, volume: VolumeRecord): ClusterState {
   const { uuid, name } = volume;
-  // A session gets its volume back when a deletion or a rename is undone.
-  const mayReturn = (orphan: OrphanedSession) =>
-    orphan.uuid === uuid && !orphan.isFenced && (orphan.volume === name || orphan.lun !== null);
-  const orphans = state.orphans.some(mayReturn)
-    ? state.orphans.map((it) => (mayReturn(it) ? { ...it, isFenced: true as const } : it))
-    : state.orphans;
+  // A session gets its volume back when a deletion or a rename is undone. If the volume has another
+  // name now, its host may use it there on purpose, so the session only loses that way back.
+  const orphans = state.orphans.map((orphan): OrphanedSession => {
+    if (orphan.uuid !== uuid || orphan.isFenced) return orphan;
+    const mayReturn = orphan.volume === name || orphan.lun !== null;
+    return mayReturn ? { ...orphan, isFenced: true } : { ...orphan, uuid: "" };
+  });
   const holders = holdersOf(state, uuid);
-  if (holders.length === 0) return orphans === state.orphans ? state : { ...state, orphans };
-  const after = withoutHolders({ ...state, orphans }, volume, holders, { isFenced: true });
+  const after = withoutHolders(withTable(state, orphans), volume, holders, { isFenced: true });
+  if (holders.length === 0) return after;
   return revokedUnit(after, uuid, null);
 }
 
@@ -80,8 +95,11 @@ function withoutHolders(
   if (ended.length === 0) return state;
   const gone = new Set(ended);
   const holders = state.holders!.filter((holder) => !gone.has(holder));
-  const ports = [...new Set(ended.map(({ port }) => port))];
-  return withOrphans({ ...state, holders }, volume, ports, terms);
+  return withOrphans({ ...state, holders }, volume, portsOf(ended), terms);
+}
+
+function portsOf(holders: readonly Holder[]): string[] {
+  return [...new Set(holders.map(({ port }) => port))];
 }
 
 /** The hosts of a brick that is down or has restarted are away, unless they have moved on. */

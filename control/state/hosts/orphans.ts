@@ -27,9 +27,12 @@ export function withOrphans(
     const owner = project && { project };
     return { initiatorPort, uuid, volume: name, lun, ...terms, ...grant, ...owner };
   });
-  const others = state.orphans.filter(
-    ({ initiatorPort, volume }) => volume !== name || !ports.includes(initiatorPort),
-  );
+  const isReplaced = ({ initiatorPort, volume, lun }: OrphanedSession) =>
+    volume === name &&
+    added.some(
+      (it) => it.initiatorPort === initiatorPort && (it.lun === lun || it.expiresMs !== undefined),
+    );
+  const others = state.orphans.filter((orphan) => !isReplaced(orphan));
   const orphans = withoutBusiest([...others, ...added], orphansMax, (orphan) => {
     const { project = "", expiresMs, initiatorPort } = orphan;
     return expiresMs === undefined ? [project, initiatorNameOf(initiatorPort)] : [project];
@@ -37,21 +40,46 @@ export function withOrphans(
   return { ...state, orphans };
 }
 
-export function withoutOrphans(
+/**
+ * Some sessions no longer use what they knew as this volume. What one of them may still expect
+ * under an earlier name of the volume stays on record.
+ */
+export function withoutStopped(
   state: ClusterState,
-  isOver: (orphan: OrphanedSession) => boolean,
+  volume: VolumeRecord,
+  isByName: boolean,
+  hasStopped: (orphan: OrphanedSession) => boolean,
 ): ClusterState {
-  const orphans = state.orphans.filter((orphan) => !isOver(orphan));
-  return orphans.length === state.orphans.length ? state : { ...state, orphans };
+  const orphans = state.orphans.flatMap((orphan) => {
+    if (!hasStopped(orphan)) return orphan;
+    if (isBarredFrom(orphan, volume, isByName)) return [];
+    if (orphan.uuid !== volume.uuid || orphan.isFenced) return orphan;
+    if (orphan.volume === volume.name) return [];
+    return orphan.lun === null ? orphan : { ...orphan, lun: null };
+  });
+  return withTable(state, orphans);
 }
 
 export function withoutStaleOrphans(state: ClusterState, toMs: number): ClusterState {
-  return withoutOrphans(state, ({ expiresMs = Infinity }) => expiresMs <= toMs);
+  return withTable(
+    state,
+    state.orphans.filter(({ expiresMs = Infinity }) => expiresMs > toMs),
+  );
+}
+
+/** Portals look at all their sessions after each change, so an equal table keeps its identity. */
+export function withTable(state: ClusterState, orphans: readonly OrphanedSession[]): ClusterState {
+  const isSame =
+    orphans.length === state.orphans.length && orphans.every((it, at) => it === state.orphans[at]);
+  return isSame ? state : { ...state, orphans };
 }
 
 /**
  * Whether a login of the initiator port may be an old session that would take this volume for the
  * disk that it knew. `isByName` is false at the common target, where initiators see only LUNs.
+ *
+ * A volume keeps its WWN when its data are replaced. Multipath would add any new session to the old
+ * device, and send its queued writes there. So that volume is barred to all ports of the host.
  */
 export function isOrphaned(
   state: ClusterState,
@@ -59,11 +87,13 @@ export function isOrphaned(
   name: string,
   isByName = true,
 ): boolean {
-  const volume = volumeNamed(state, name) ?? { name, uuid: "", access: {} };
+  const volume = volumeNamed(state, name) ?? { name, uuid: "none", access: {} };
+  const isOfPort = ({ uuid, initiatorPort: lost }: OrphanedSession) =>
+    uuid === volume.uuid ? isOfHost(lost, initiatorPort) : mayBeReconnect(lost, initiatorPort);
   return state.orphans.some(
     (orphan) =>
       (orphan.volume === name || orphan.uuid === volume.uuid || orphan.lun !== null) &&
-      mayBeReconnect(orphan.initiatorPort, initiatorPort) &&
+      isOfPort(orphan) &&
       isBarredFrom(orphan, volume, isByName),
   );
 }
@@ -79,4 +109,8 @@ export function isBarredFrom(
   if (secret !== undefined && !isOldGrant && orphan.expiresMs === undefined) return false;
   if (orphan.uuid === uuid) return orphan.isFenced === true;
   return (isByName && orphan.volume === name) || (lun !== null && orphan.lun === lun);
+}
+
+export function isOfHost(port: string, other: string): boolean {
+  return initiatorNameOf(port) === initiatorNameOf(other);
 }

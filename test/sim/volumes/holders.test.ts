@@ -237,6 +237,32 @@ test("a logout or a close ends a hold, unless the host closes after a silence", 
   assert.match(await cluster.refusal("POST /v1/volumes/{name}/rollback", request), /away since/);
 });
 
+test("a kernel's initiator that closes its connection still holds the volume", async () => {
+  const cluster = await SimCluster.start({ bricks: 1, copies: 1, shardCount: 1 });
+  const { uuid } = cluster.state.volumes[volumeName]!;
+  const hold = holdVolume(cluster.node(1), uuid, `${oldHost},i,0x00023d000001`);
+  await cluster.until(() => hold.isRecorded());
+  hold.end("closed");
+  const refusal = await cluster.refusal("POST /v1/volumes/{name}/delete", { name: volumeName });
+  assert.match(refusal, /away since/);
+});
+
+test("a write that has waited for its record does not land once its host is silent", async () => {
+  const cluster = await SimCluster.start({ shardCount: 1 });
+  const [first, second] = [cluster.raftLeader, cluster.otherThan(cluster.raftLeader)];
+  cluster.lose(second, proposeMessage.type);
+  const session = connect(cluster, second, oldHost);
+  assert.equal(await session.logIn(null), 0);
+  session.post(testUnitReady);
+  session.post(...textWrite(0, "old"));
+  await cluster.run(silenceMsMax + 1000);
+  await cluster.disk.writeText(first, 0, "new");
+  cluster.lose(null);
+  await cluster.until(() => holdersIn(cluster).length === 1);
+  await cluster.run(1000);
+  assert.equal(await cluster.disk.readText(first, 0), "new");
+});
+
 test("a host that logs in and out all the time causes few commits", async () => {
   const cluster = await SimCluster.start({ bricks: 1, copies: 1, shardCount: 1 });
   const { uuid } = cluster.state.volumes[volumeName]!;
@@ -244,7 +270,7 @@ test("a host that logs in and out all the time causes few commits", async () => 
   for (let round = 0; round < forMs / 5; round += 1) {
     const hold = holdVolume(cluster.node(1), uuid, `${oldHost},i,0x${round}`);
     await cluster.run(5);
-    hold.end("closed");
+    hold.end("loggedOut");
   }
   await cluster.until(() => holdersIn(cluster).length === 0);
   const commits = cluster.state.version - before;
