@@ -9,6 +9,7 @@ import { MiB } from "../../../brick/sizes.ts";
 import { type RouteName, warningsIn } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { accessRule } from "../../../control/state/hosts/access.ts";
+import { fencedHosts } from "../../../control/state/hosts/fenced-hosts.ts";
 import { isOrphaned } from "../../../control/state/hosts/orphans.ts";
 import { safeguardsOf } from "../../../control/state/volumes/safeguards.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
@@ -46,6 +47,11 @@ test("no route takes a disk from a host at any site unasked, or ends a protectio
   examples.push({ route: "POST /v1/mirrors/{name}/failover", fields: planned });
   let sessionCount = 0;
   const logIn = async (site: SimCluster) => {
+    for (const { volume, hosts } of fencedHosts(site.state)) {
+      for (const host of hosts) {
+        await site.api("POST /v1/volumes/{name}/forget-host", { name: volume.uuid, host });
+      }
+    }
     const holds = Object.values(site.state.volumes).flatMap(({ uuid }) =>
       hostsOf(site.state, uuid)
         .filter((host) => !holdersOf(site.state, uuid).some(({ port }) => port.startsWith(host)))
