@@ -37,7 +37,11 @@ const backup = { backup: "", digest: "", volume: "", takenMs: 0, lockedUntilMs: 
 /** By file, the functions that are replaced. */
 const standIns: Record<string, Record<string, StandIn>> = {
   "commands/admin.ts": {
-    ask: async ({ data, api }, route, fields) => recorded(reply)(route, fields, data, api),
+    ask: async ({ data, api }, route, fields) => {
+      const value = { dryRun: true as const, losses: [], events: [] };
+      if (route.startsWith("POST")) await beforeChange(route, async () => ({ ok: true, value }));
+      return recorded(reply)(route, fields, data, api);
+    },
   },
   "client/ask-line-io.ts": { askLine: () => key("Q") },
   "transfer/import-io.ts": { importImage: recorded(({ ask }) => ask("POST /v1/volumes")) },
@@ -259,6 +263,7 @@ registerHooks({
 });
 const { routes } = await import("../../control/api/http/routes.ts");
 const { endiskCommands } = await import("./command-tree.ts");
+const { beforeChange } = await import("./commands/dry-run.ts");
 const { failureOf } = await import("./command-line/failure.ts");
 const { commandsUnder, fullName } = await import("./command-line/help.ts");
 const { optionRules } = await import("./command-line/option-rules.ts");
@@ -319,7 +324,7 @@ function wordsFor(command: Command, { long, flags }: Option): string[] {
   return valuesFor(command, long!, placeholder).map((value) => `${long}=${value}`);
 }
 
-/** `ask` itself acts on these two, so test/real/deletion.test.ts tries them. */
+/** These two have tests of their own, here and in test/real/deletion.test.ts. */
 function optionsOf({ options }: Command): Option[] {
   return options.filter(({ long }) => long !== "--dry-run" && long !== "--yes");
 }
@@ -427,6 +432,22 @@ test("every option of every command takes effect or is refused, also with others
     faults.push(...(await ignoredOptions(command).catch((error) => [error.message])));
   }
   assert.deepEqual(faults, []);
+});
+
+test("with --dry-run, no command changes the cluster or this machine, whatever its options", async () => {
+  const files = () => fs.readdirSync(".", { recursive: true });
+  const before = files();
+  for (const command of commands.filter((it) => optionsOf(it).length < it.options.length)) {
+    let endedCount = 0;
+    for (const [start, words] of linesOf(command)) {
+      const line = [start, ...words, "--dry-run"].join(" ");
+      if ((await outcomeOf(line)).refusal === "a dry run ends here") endedCount += 1;
+      // A recorded call is the list of its arguments. The other effects are output.
+      const acts = effects.filter((effect) => /^\[(?!"GET )(?:"|\{|\d)/.test(String(effect)));
+      assert.deepEqual([acts, files()], [[], before], line);
+    }
+    assert.ok(endedCount > 0, nameOf(command));
+  }
 });
 
 test("every rule about options names options that its command has", () => {
