@@ -3,6 +3,7 @@ import { fileURLToPath } from "node:url";
 import type { Worker } from "node:worker_threads";
 import { startThread } from "../../brick/platform/linux/threads-io.ts";
 import { isRelease } from "../tiers/run-size.ts";
+import "./own-state-io.ts";
 import { runTool, type ToolOptions, type ToolResult } from "./run-tool-io.ts";
 import { hangMsMax } from "./wait-io.ts";
 

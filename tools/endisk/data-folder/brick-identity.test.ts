@@ -14,6 +14,7 @@ import {
 import { type Joining as JoinServer, startApiServer } from "../../../control/api/api-server-io.ts";
 import { joinTokenText, tokenHash, tokenSecret } from "../../../control/api/join-token.ts";
 import { freePort } from "../../../test/harness/free-port-io.ts";
+import "../../../test/harness/own-state-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
 import {
   type BrickIdentity,
@@ -115,7 +116,6 @@ async function joining(
     health: () => ({ ready: true, facts: {} }),
     log: () => {},
   });
-  process.env.XDG_STATE_HOME = folder;
   try {
     const tokenFile = join(folder, "token");
     writeFileSync(tokenFile, joinTokenText(tokenId, key), { mode: 0o600 });
