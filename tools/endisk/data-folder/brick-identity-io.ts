@@ -232,8 +232,10 @@ export async function establishIdentity(
 
 /** @throws BrickStartError if neither this machine nor the file has what opens the folder. */
 export function requireUnlocked(folder: string, brick: BrickIdentity, file: string | undefined) {
-  if (unlockFolder(folder, brick, []) || unlockFolder(folder, brick, readRecoveryKeys(file)))
-    return;
+  // A service goes on naming the file after the operator has deleted it.
+  const isDeleted = file !== undefined && !existsSync(file);
+  if (isDeleted && unlockFolder(folder, brick, [])) return;
+  if (unlockFolder(folder, brick, readRecoveryKeys(file))) return;
   throw lockedError(folder, file !== undefined);
 }
 

@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, join } from "node:path";
+import { keysFolder } from "../../../brick/crypt/key-file.ts";
 import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
 import { openPlainFile, readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { syncFolder, writeDurably } from "../../linux/durable-files-io.ts";
@@ -13,6 +14,13 @@ export const masterKeyFileName = "master.key";
 export function masterKeyIn(folder: string): Buffer | null {
   const bytes = readPlainFile(join(folder, masterKeyFileName));
   return bytes && parseMasterKey(bytes);
+}
+
+/** Whether the store has keys of volumes or repositories, which only its master key opens. */
+export function hasDataKeys(storeFolder: string): boolean {
+  const folder = join(storeFolder, keysFolder);
+  const isThere = fs.statSync(folder, { throwIfNoEntry: false }) !== undefined;
+  return isThere && fs.readdirSync(folder).some((name) => name.endsWith(".key"));
 }
 
 /** Accepts 32 raw bytes, or 64 hex digits with an optional line end; else returns null. */

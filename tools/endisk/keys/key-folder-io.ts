@@ -8,8 +8,9 @@ import {
   secretFolderOf,
 } from "../../../control/api/api-secret-io.ts";
 import { asOwnerNow } from "../../linux/as-owner-io.ts";
-import { nearestExisting } from "../../linux/disks-io.ts";
+import { nearestExisting, realPathOf } from "../../linux/disks-io.ts";
 import { syncFolder } from "../../linux/durable-files-io.ts";
+import { liesIn } from "../../linux/mounts.ts";
 import { isInImage, stateFolder } from "../runtime/state-folder-io.ts";
 import { masterKeyFileName, masterKeyIn, writeKeyFile } from "./key-files-io.ts";
 import { type BrickKeys, recoveryKeyOf } from "./sealed-keys.ts";
@@ -54,8 +55,13 @@ export function hasKeysOfAnother(dataFolder: string): boolean {
   return linked !== dataFolder && !basename(linked).endsWith(placeOf(dataFolder));
 }
 
-/** Throws if a reboot or a new container would take the keys, and leave the data. */
-export function requireLasting(keyFolder: string, dataFolder: string): void {
+/** Throws if the keys would go wherever the data go, or could vanish while the data stay. */
+export function requireFitForKeys(keyFolder: string, dataFolder: string): void {
+  if (liesIn(realPathOf(keyFolder), realPathOf(dataFolder))) {
+    throw new Error(`${dirname(keyFolder)} lies inside the data folder`);
+  }
+  // A copy of the unit of 1.0.0-rc.1 has its state folder there, which a purge deletes.
+  if (liesIn(keyFolder, "/var/cache")) throw new Error(`${dirname(keyFolder)} is a cache`);
   const existing = nearestExisting(keyFolder);
   if (fs.statSync(existing).dev === fs.statSync(dataFolder).dev) return;
   if (!volatileTypes.includes(fs.statfsSync(existing).type) && !isInImage(existing)) return;

@@ -17,8 +17,8 @@ import { asOwnerNow } from "../../linux/as-owner-io.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 import { type BrickOptions, BrickStartError } from "../command-line/brick-options.ts";
 import {
+  hasDataKeys,
   masterKeyFileName,
-  masterKeyIn,
   shredding,
   writeKeyFile,
   writeLink,
@@ -30,7 +30,7 @@ import {
   keyFolderFor,
   machineRecoveryKeys,
   readKeys,
-  requireLasting,
+  requireFitForKeys,
   storeKeys,
 } from "./key-folder-io.ts";
 import {
@@ -76,7 +76,17 @@ export function openSealed(folder: string, recoveryKeys: readonly Buffer[]): Bri
 export function unlockFolder(folder: string, brick: BrickName, given: readonly Buffer[]): boolean {
   if (!isSealed(folder)) return true;
   const isOpen = ifReadable(() => readSecret(folder)) !== null && hasOwnLink(folder, brick);
-  return isOpen || installKeys(folder, brick, given);
+  return (isOpen && !lacksMasterKey(folder, given)) || installKeys(folder, brick, given);
+}
+
+/**
+ * The machine's master key may be missing, damaged, or newer than a restored folder. The sealed one
+ * is right: it has opened the store's keys, and is renewed before another one seals any.
+ */
+function lacksMasterKey(folder: string, recoveryKeys: readonly Buffer[]): boolean {
+  const sealed = openSealed(folder, recoveryKeys)?.masterKey;
+  if (!sealed || !hasDataKeys(join(folder, "store"))) return false;
+  return !readKeys(folder)?.masterKey?.equals(sealed);
 }
 
 /**
@@ -129,7 +139,7 @@ export function storeFirstSecret(
     try {
       const keyFolder = keyFolderFor(folder, brick);
       const keys = { secret, nextSecret: null, masterKey: null };
-      requireLasting(keyFolder, folder);
+      requireFitForKeys(keyFolder, folder);
       storeKeys(keyFolder, keys);
       writeSealed(folder, keys);
       fs.symlinkSync(join(keyFolder, secretFileName), join(folder, secretFileName));
@@ -175,6 +185,10 @@ export class KeyKeeper {
     const inFolder = join(fs.realpathSync(dataFolder), masterKeyFileName);
     this.#isMasterKeyGiven = masterKeyFile !== null && fs.realpathSync(masterKeyFile) === inFolder;
     const secret = readSecret(dataFolder)!;
+    if (masterKeyFile === null && lacksMasterKey(dataFolder, [recoveryKeyOf(secret)])) {
+      installKeys(dataFolder, brick, []);
+      log(`its master key was restored from ${sealedKeysFileName}`, "warn");
+    }
     const held = { secret, nextSecret: readSecret(dataFolder, nextSecretFileName) };
     // The writes are synchronous, so none can fall between the steps of a move.
     this.secrets = new ClusterSecrets(held, async (which, changed) => {
@@ -211,12 +225,12 @@ export class KeyKeeper {
     if (this.#isDestroyed) return;
     [this.#isDestroyed, this.#nextTryMs] = [true, Number.POSITIVE_INFINITY];
     try {
-      const [linked, keyFolder] = [secretFolderOf(this.#folder), this.#keyFolder];
-      if (linked === this.#folder) return;
+      const [folder, keyFolder] = [this.#folder, this.#keyFolder];
       // The secret goes last: until then, a restarted brick hears of its removal again.
-      writeKeyFile(join(this.#folder, sealedKeysFileName), null);
-      // A copy of a folder still links to the keys of its original.
-      if (linked !== keyFolder) linkSecret(this.#folder, keyFolder);
+      writeKeyFile(join(folder, sealedKeysFileName), null);
+      this.#removeOldFiles();
+      // The secret may still be a file here, or a link to the keys of a copy's original.
+      if (secretFolderOf(folder) !== keyFolder) linkSecret(folder, keyFolder);
       for (const name of [masterKeyFileName, nextSecretFileName, secretFileName]) {
         writeKeyFile(join(keyFolder, name), null);
       }
@@ -229,14 +243,18 @@ export class KeyKeeper {
     const [folder, keyFolder] = [this.#folder, this.#keyFolder];
     const keys = readKeys(folder)!;
     const isLinked = secretFolderOf(folder) === keyFolder;
-    requireLasting(keyFolder, folder);
+    requireFitForKeys(keyFolder, folder);
     storeKeys(keyFolder, keys);
     writeSealed(folder, keys);
     if (!isLinked) linkSecret(folder, keyFolder);
-    writeKeyFile(join(folder, nextSecretFileName), null);
-    if (masterKeyIn(folder) !== null && !this.#isMasterKeyGiven) {
-      writeKeyFile(join(folder, masterKeyFileName), null);
-    }
+    this.#removeOldFiles();
     if (!isLinked) this.#log(`its keys are in ${keyFolder} now`, "info");
+  }
+
+  /** Removes what feature level 1 keeps in the data folder beside the secret. */
+  #removeOldFiles(): void {
+    const names = [nextSecretFileName, `${nextSecretFileName}.new`];
+    if (!this.#isMasterKeyGiven) names.push(masterKeyFileName);
+    for (const name of names) writeKeyFile(join(this.#folder, name), null);
   }
 }

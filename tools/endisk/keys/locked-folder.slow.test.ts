@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
-import { tmpdir } from "node:os";
+import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { after, mock, test } from "node:test";
 import { readSecret, secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { masterKeyOf } from "../server/master-key-io.ts";
 import { keyFolderFor, readKeys } from "./key-folder-io.ts";
-import { KeyKeeper, storeFirstSecret, unlockFolder } from "./locked-folder-io.ts";
+import { KeyKeeper, openSealed, storeFirstSecret, unlockFolder } from "./locked-folder-io.ts";
 import { recoveryKeyOf } from "./sealed-keys.ts";
 
 const root = fs.mkdtempSync(join(tmpdir(), "endisk-keys-"));
@@ -170,8 +170,39 @@ test("a start with the wrong secret leaves the sealed keys as they are", () => {
   fs.rmSync(join(folder, "cluster.secret"));
   fs.writeFileSync(join(folder, "cluster.secret"), nextSecret.toString("hex"), { mode: 0o600 });
   assert.throws(() => start(folder), /master.key is missing/);
-  fs.rmSync(join(folder, "cluster.secret"));
   assert.deepEqual(start(folder, { given: [recoveryKeyOf(secret)] }).masterKey, masterKey);
+});
+
+test("a master key that is missing or damaged on the machine comes back from the sealed copy", () => {
+  for (const content of [null, "half a key", randomBytes(32).toString("hex")]) {
+    changeMachine();
+    const { folder, masterKey } = usedBrick(2);
+    const path = join(secretFolderOf(folder), "master.key");
+    if (content === null) fs.rmSync(path);
+    else fs.writeFileSync(path, content);
+    assert.deepEqual(start(folder).masterKey, masterKey);
+  }
+});
+
+test("a master key that the operator has moved elsewhere leaves the machine and the disk", () => {
+  changeMachine();
+  const [{ folder }, masterKeyFile] = [usedBrick(2), join(newFolder(), "master.key")];
+  fs.renameSync(join(secretFolderOf(folder), "master.key"), masterKeyFile);
+  assert.ok(unlockFolder(folder, brick, []));
+  new KeyKeeper({ dataFolder: folder, masterKeyFile, log() {} }, brick).renewSealed();
+  assert.equal(openSealed(folder, [recoveryKeyOf(secret)])!.masterKey, null);
+});
+
+test("a master key can be changed, and a folder that is restored from before has its own", () => {
+  changeMachine();
+  const [{ folder, masterKey }, older] = [usedBrick(2), newFolder()];
+  fs.cpSync(folder, older, { recursive: true });
+  fs.rmSync(join(folder, "store/keys"), { recursive: true });
+  fs.rmSync(join(secretFolderOf(folder), "master.key"));
+  assert.notDeepEqual(start(folder).masterKey, masterKey);
+  fs.rmSync(folder, { recursive: true });
+  fs.renameSync(older, folder);
+  assert.deepEqual(start(folder).masterKey, masterKey);
 });
 
 test("nothing opens the folder of a removed brick, not even on its machine", () => {
@@ -185,6 +216,41 @@ test("nothing opens the folder of a removed brick, not even on its machine", () 
   keeper.destroy();
   assert.deepEqual(fs.readdirSync(keyFolderFor(folder, brick)), []);
   assert.equal(unlockFolder(folder, brick, [recoveryKeyOf(secret)]), false);
+});
+
+test("a removed brick destroys its keys also if they are still in its data folder", () => {
+  changeMachine();
+  const { folder, keeper, masterKey } = usedBrick(1);
+  keeper.destroy();
+  assert.ok(!holds(folder, [secret, masterKey]));
+  assert.equal(unlockFolder(folder, brick, []), false);
+});
+
+test("a brick says so if its keys would lie inside its data folder, or in a cache", (t) => {
+  const places: [(folder: string) => string, RegExp][] = [
+    [(folder) => join(folder, ".local/state"), /lies inside the data folder/],
+    [() => "/var/cache/endisk/endisk/keys", /is a cache/],
+  ];
+  for (const [placeFor, fault] of places) {
+    changeMachine();
+    const { folder, keeper } = usedBrick(1);
+    process.env.ENDISK_KEYS = placeFor(folder);
+    const moved = new KeyKeeper({ dataFolder: folder, masterKeyFile: null, log() {} }, brick);
+    // Whatever the brick decides, nothing may be written outside the test's folder.
+    const mkdir = t.mock.method(fs, "mkdirSync", () => assert.fail("it stores the keys there"));
+    moved.onState({ level: 2 });
+    mkdir.mock.restore();
+    delete process.env.ENDISK_KEYS;
+    assert.match(moved.fault!, fault);
+    assert.deepEqual(readSecret(folder), keeper.secrets.current);
+  }
+});
+
+test("an empty HOME does not put the keys below the working directory", (t) => {
+  const env = { ...process.env };
+  t.after(() => Object.assign(process.env, env));
+  Object.assign(process.env, { HOME: "", XDG_STATE_HOME: "", ENDISK_KEYS: "" });
+  assert.ok(keyFolderFor(root, brick).startsWith(join(userInfo().homedir, ".local")));
 });
 
 test("keys stay in the data folder if a reboot would take the key folder", (t) => {

@@ -1,5 +1,5 @@
 import { existsSync, readFileSync, realpathSync } from "node:fs";
-import { homedir } from "node:os";
+import { userInfo } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { mountOf, mountsIn } from "../../linux/mounts.ts";
 
@@ -7,7 +7,17 @@ import { mountOf, mountsIn } from "../../linux/mounts.ts";
 
 /** What this user's bricks remember outside their data folders. */
 export function stateFolder(): string {
-  return join(process.env.XDG_STATE_HOME || join(homedir(), ".local", "state"), "endisk");
+  return join(process.env.XDG_STATE_HOME || join(homeFolder(), ".local", "state"), "endisk");
+}
+
+/** Unlike `os.homedir`, it never yields the working directory, and never throws. */
+function homeFolder(): string {
+  try {
+    return process.env.HOME || userInfo().homedir;
+  } catch {
+    // In a container, the user may have a uid and nothing else.
+    return "/nonexistent";
+  }
 }
 
 /**

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { keysFolder } from "../../../brick/crypt/key-file.ts";
 import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
@@ -7,7 +7,7 @@ import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";
 import { BrickStartError } from "../command-line/brick-options.ts";
-import { masterKeyFileName, parseMasterKey } from "../keys/key-files-io.ts";
+import { hasDataKeys, masterKeyFileName, parseMasterKey } from "../keys/key-files-io.ts";
 
 /**
  * Loads the master key, which encrypts a brick's volume keys, or creates it at the first start. It
@@ -29,7 +29,7 @@ export function masterKeyOf(
   const inFolder = join(dataFolder, masterKeyFileName);
   const path = isThere(inFolder) ? inFolder : join(secretFolderOf(dataFolder), masterKeyFileName);
   if (isThere(path)) return readMasterKey(path, "");
-  if (hasKeys(join(storeFolder, keysFolder))) {
+  if (hasDataKeys(storeFolder)) {
     const why = `${path} is missing, but ${join(storeFolder, keysFolder)} has keys`;
     throw new BrickStartError(
       "invalid",
@@ -63,8 +63,4 @@ function makeMasterKey(path: string): void {
 
 function isThere(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false }) !== undefined;
-}
-
-function hasKeys(folder: string): boolean {
-  return isThere(folder) && readdirSync(folder).some((name) => name.endsWith(".key"));
 }

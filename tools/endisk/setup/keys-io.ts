@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { askLine } from "../client/ask-line-io.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
-import { ifReadable, keyFolderFor, packageKeysRoot, readKeys } from "../keys/key-folder-io.ts";
-import { installKeys, isSealed, lockedError } from "../keys/locked-folder-io.ts";
+import { ifReadable, keyFolderFor, packageKeysRoot } from "../keys/key-folder-io.ts";
+import { installKeys, isSealed, lockedError, unlockFolder } from "../keys/locked-folder-io.ts";
 import { readRecoveryKeys, requireRecoveryKeys } from "../keys/recovery-key-io.ts";
 import { sealedKeysFileName } from "../keys/sealed-keys.ts";
 import { pidFileHolder, pidFileIn } from "../server/pid-file-io.ts";
@@ -28,7 +28,7 @@ export function adoptKeys(folders: readonly string[], file: string | undefined):
     if (!isSealed(folder) || pidFileHolder(pidFileIn(folder)) !== null) continue;
     const brick = readIdentity(folder)!;
     const isLinked = ifReadable(() => secretFolderOf(folder)) === keyFolderFor(folder, brick);
-    if ((isLinked && readKeys(folder) !== null) || installKeys(folder, brick, given)) continue;
+    if ((isLinked ? unlockFolder : installKeys)(folder, brick, given)) continue;
     if (file === undefined && fs.existsSync(join(folder, sealedKeysFileName))) {
       const line = askLine(`Recovery key for ${folder} (\`endisk secret recovery-key\`): `);
       if (line === "") throw lockedError(folder, false);
