@@ -90,6 +90,7 @@ export class Lab {
     await this.prepare(`
       mkdir ${this.folder}/${name}; cd ${this.folder}/${name}; mkdir upper work root
       mount -t overlay -o lowerdir=${debianRoot(packages)},upperdir=upper,workdir=work overlay root
+      cp -a root/var/lib lib
       echo ${name} >root/etc/hostname
       echo 127.0.0.1 localhost ${name} >root/etc/hosts
       for disk in ${disks.join(" ")}; do
@@ -193,6 +194,8 @@ export class Machine {
       ip -n ${name} link set eth0 up
       ip -n ${name} link set lo up`);
     const binds = this.#disks.map((disk) => `--bind=${folder}/${name}/disks${disk}:${disk}`);
+    // A brick takes an overlay for a container's, and would keep no keys on it.
+    binds.push(`--bind=${folder}/${name}/lib:/var/lib`);
     const script = `
       cgroup=$(mktemp -d /sys/fs/cgroup/${basename(folder)}/${name}-XXXXXX)
       echo 0 >$cgroup/cgroup.procs

@@ -121,10 +121,11 @@ test("the brick is back after a reboot, and after a power cut", async () => {
   assert.match(await a.sh("endisk volume list"), /^db /m);
 });
 
-test("purging stops the brick and removes the program, but no data", async () => {
+test("purging stops the brick and removes the program, but neither data nor keys", async () => {
   await a.sh("apt-get remove -y endisk");
   assert.equal((await a.run("pgrep", ["-u", "endisk"])).exit, 1);
-  const listing = "find /srv/disk1 -printf '%p %s %u %T@\n' | sort";
+  const listing =
+    "find /srv/disk1 /var/lib/endisk-keys/*/master.key -printf '%p %s %u %T@\n' | sort";
   const before = await a.sh(listing);
   await a.sh("apt-get purge -y endisk");
   assert.equal(await a.sh(listing), before);

@@ -85,6 +85,18 @@ test("one machine goes back to the older package", async () => {
   assert.equal(await buildCount(b), 1);
 });
 
+test("once the upgrade is finished, no data disk has a key", async () => {
+  await b.install(newPackage);
+  await b.sh("endisk upgrade", patient);
+  const said = await a.sh("endisk upgrade --finish");
+  assert.ok(said.includes(await c.sh("endisk secret recovery-key")));
+  for (const machine of machines) {
+    await machine.sh("while ls /srv/*/master.key; do sleep 1; done", patient);
+    const keys = "cat /var/lib/endisk-keys/*/master.key /var/lib/endisk-keys/*/cluster.secret";
+    assert.equal(await machine.sh(`${keys} >keys; grep -rlFf keys /srv || true`), "");
+  }
+});
+
 test("the host was served throughout, and all its writes are there", async (t) => {
   await assertHostWasServed(t);
   await a.sh("endisk volume clone db copy --from before");
