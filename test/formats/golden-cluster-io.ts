@@ -24,7 +24,7 @@ const volumeBytes = MiB;
 export const repositories = ["folder", "servers"] as const;
 /** Each has the content of its own name. */
 export const plainVolumes = ["plain", "encrypted", "coded", "compressed", "mirrored"] as const;
-const host = { name: "iqn.2026-11.example:host", secret: "the host's CHAP secret" };
+export const host = { name: "iqn.2026-11.example:host", secret: "the host's CHAP secret" };
 export const user = { name: "ada", password: "a password for the golden cluster" };
 const serverNames = ["server-1", "server-2", "server-3", "server-4"];
 const bricks = [1, 2, 3];

@@ -7,6 +7,7 @@ import {
   archiveName,
   contentOf,
   GoldenCluster,
+  host,
   plainVolumes,
   repositories,
   user,
@@ -18,12 +19,18 @@ import { succeeds } from "../harness/wait-io.ts";
 
 /** This build takes over the killed cluster of each earlier one, as after an upgrade. */
 
-const hexKeys = /\b[0-9a-f]{64}\b/g;
-
-/** The texts of a data folder's own files, beside its store. */
-function filesIn(folder: string): string[] {
-  const files = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isFile());
-  return files.map(({ name }) => readFileSync(join(folder, name), "latin1"));
+/** Which of the secrets are in any file of the folder: as bytes, in hex or in base64. */
+function secretsIn(folder: string, secrets: Record<string, Buffer>): string[] {
+  const found = new Set<string>();
+  for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
+    if (!entry.isFile()) continue;
+    const content = readFileSync(join(entry.parentPath, entry.name));
+    for (const [name, secret] of Object.entries(secrets)) {
+      const forms = [secret, secret.toString("hex"), secret.toString("base64")];
+      if (forms.some((form) => content.includes(form))) found.add(name);
+    }
+  }
+  return [...found].sort();
 }
 
 for (const version of versionsWith(archiveName)) {
@@ -103,11 +110,20 @@ for (const version of versionsWith(archiveName)) {
 
     test("after the upgrade a data folder alone opens nothing, and with the recovery key all", async () => {
       const folder = bern.brickFolder(1);
-      const held = () => new Set(filesIn(folder).flatMap((text) => text.match(hexKeys) ?? []));
       const { secret, masterKey } = readKeys(folder)!;
-      const heldKeys = () => [secret, masterKey!].filter((key) => held().has(key.toString("hex")));
+      const recoveryFile = readFileSync(cluster.at("folder.recovery"), "utf8");
+      const secrets = {
+        secret,
+        masterKey: masterKey!,
+        repositoryKey: Buffer.from(/AGE-SECRET-KEY-1\w+/.exec(recoveryFile)![0]),
+        chapSecret: Buffer.from(host.secret),
+        token: Buffer.from(cluster.known.token),
+        plaintext: Buffer.from("confidential at "),
+      };
       // The release must be able to take its folders back until the level rises.
-      assert.equal(heldKeys().length, (await bern.status()).level === 1 ? 2 : 0);
+      const isOld = (await bern.status()).level === 1;
+      assert.equal(existsSync(join(folder, "master.key")), isOld);
+      await cluster.write("encrypted", "confidential");
       await bern.endisk("volume", "pin", "encrypted", "1", "--wait");
       await bern.waitFor("the finish", () => succeeds(bern.endisk("upgrade", "--finish")));
       await bern.waitFor("the keys to leave", () => !existsSync(join(folder, "master.key")));
@@ -115,7 +131,7 @@ for (const version of versionsWith(archiveName)) {
       writeFileSync(keyFile, await bern.endisk("secret", "recovery-key"), { mode: 0o600 });
       await bern.stop();
       rmSync(cluster.at("state"), { recursive: true });
-      assert.deepEqual(heldKeys(), []);
+      assert.deepEqual(secretsIn(folder, secrets), []);
       assert.match((await bern.tryEndisk("status")).output, /this machine lacks the keys/);
 
       const image = cluster.at("rescued");
@@ -124,7 +140,7 @@ for (const version of versionsWith(archiveName)) {
       assert.deepEqual([refused.code, existsSync(image)], [6, false], refused.output);
       const { code, output } = await runEndisk([...rescue, "--recovery-key-file", keyFile]);
       assert.equal(code, 0, output);
-      assert.ok(readFileSync(image).equals(contentOf("encrypted")));
+      assert.ok(readFileSync(image).equals(contentOf("confidential")));
     });
   });
 }
