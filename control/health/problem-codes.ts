@@ -38,7 +38,11 @@ export const problemTable = {
   key_missing: ["warning", "A brick lacks the key of an encrypted volume, and asks its peers."],
   rotation_unfinished: ["warning", "A rotation is unfinished, so the old secret may work."],
   secret_missing: ["warning", "A brick was left out of a rotation, and needs the new secret."],
-  keys_with_data: ["info", "A brick cannot move its keys off its data disk."],
+  keys_with_data: ["warning", "A brick cannot move its keys off its data disk."],
+  recovery_key_unseen: [
+    "warning",
+    "Volumes are encrypted, and nobody has seen the cluster's recovery key.",
+  ],
   secret_exposed: ["info", "A brick that was removed as lost has the cluster's secret."],
   builds_differ: ["warning", "Some bricks run another build than the brick that you asked."],
   build_incompatible: ["warning", "A brick could not restart with the package on its machine."],

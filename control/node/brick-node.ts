@@ -61,7 +61,7 @@ import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
 import type { applyEntry } from "../state/committed-entry.ts";
 import { type ActivitySources, serveActivity } from "./activity.ts";
-import { askAllStats, askStats, mappedBytes, serveStats } from "./brick-stats.ts";
+import { askAllStats, askStats, type KeyFiles, mappedBytes, serveStats } from "./brick-stats.ts";
 import { CertificateKeeper } from "./certificate-keeper.ts";
 import type { DiskReport } from "./disk-report.ts";
 import { serveForceQuorum } from "./force-quorum.ts";
@@ -190,8 +190,8 @@ export interface BrickNode
   hosts: ActivitySources["hosts"];
   /** Set once the portal is open: its sessions, and how many it takes. */
   sessions?: () => { count: number; max: number };
-  /** Returns why the brick's keys lie in its data folder, if they should have left it. */
-  keysFault?: () => string | undefined;
+  /** Set on a real machine. */
+  keyFiles?: KeyFiles;
   /** Returns the health of the disks under this brick; undefined if nothing checks it. */
   disks: () => DiskReport[] | undefined;
   /** Stops serving, then closes the log cleanly. `onPart` is told which part closes next. */

@@ -135,6 +135,8 @@ const statsSchema = z.object({
   disks: diskReports.optional(),
   /** Why the brick's keys lie in its data folder, though they should have left it. */
   keysFault: z.string().max(keysFaultLengthMax).optional(),
+  /** Its disk needs the recovery key on another machine, and it has shown that key to nobody. */
+  isRecoveryKeyUnseen: z.boolean().optional(),
   /** The process gets too little CPU time. */
   isStarved: z.boolean(),
   /** The running build, and the wall clock at the time of the report. */
@@ -222,6 +224,13 @@ export const brickStatsMessage = message({
 });
 
 /** The parts of a brick that supply its statistics. */
+/** The files with a brick's keys. The statistics explain the fields. */
+export interface KeyFiles {
+  readonly fault: string | null;
+  readonly isRecoveryKeyUnseen: boolean;
+  noteRecoveryKeyShown(secret: Buffer): void;
+}
+
 interface StatsSources {
   readonly jobs: StartedJobs;
   readonly number: BrickNumber;
@@ -248,7 +257,7 @@ interface StatsSources {
   readonly build: string;
   readonly installation: Installation | undefined;
   readonly sessions?: () => BrickStats["sessions"];
-  readonly keysFault?: () => string | undefined;
+  readonly keyFiles?: KeyFiles;
   disks(): DiskReport[] | undefined;
   readonly memory: { readonly budgetBytes: number; residentBytes(): number };
 }
@@ -306,7 +315,8 @@ export function brickStats(node: StatsSources): BrickStats {
     stalledVolumes: node.volumes.stalledVolumes(nowMs),
     isStarved: node.loopDelay.isStarved,
     disks: node.disks(),
-    keysFault: node.keysFault?.()?.slice(0, keysFaultLengthMax),
+    keysFault: node.keyFiles?.fault?.slice(0, keysFaultLengthMax),
+    isRecoveryKeyUnseen: node.keyFiles?.isRecoveryKeyUnseen,
     build: node.build,
     levels: { oldest, newest },
     installed: node.installation?.build(),

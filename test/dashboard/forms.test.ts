@@ -146,3 +146,17 @@ test("Never removes the schedule of its row, and is not offered where it would n
   await field("How often").selectOption("Every hour");
   assert.equal(await field("Hourly").inputValue(), "24");
 });
+
+test("a rotation of the secret shows the new recovery key", async () => {
+  const keyNow = async () => (await cluster.callApi("GET /v1/secret/recovery-key")).recoveryKey;
+  const shownKey = () => page.getByRole("region", { name: "Recovery key" }).innerText();
+  await open("/bricks");
+  await press("Show recovery key");
+  const first = await shownKey();
+  assert.equal(first, await keyNow());
+  await press("Done");
+  await press("Rotate secret");
+  await press("Rotate");
+  assert.notEqual(await shownKey(), first);
+  assert.equal(await shownKey(), await keyNow());
+});

@@ -22,6 +22,7 @@ import { guestKey } from "../../brick/cluster/records/guests.ts";
 import { scheduleKeys } from "../../brick/cluster/records/selectors.ts";
 import { sealKey } from "../../brick/crypt/key-messages.ts";
 import { sealWithNonce } from "../../brick/crypt/master-key.ts";
+import { recoveryKeyOf, recoveryKeysIn, recoveryKeyText } from "../../brick/crypt/recovery-key.ts";
 import { Handover } from "../../brick/crypt/secret-handover.ts";
 import { targetNameOf } from "../../brick/logical-unit/target-name.ts";
 import { faultCodes } from "../../brick/volume/forward/forward-messages.ts";
@@ -46,12 +47,7 @@ import { hashOf } from "../../tools/csi/request-hash.ts";
 import { useOf } from "../../tools/csi/volume-use.ts";
 import { configuredOptions } from "../../tools/endisk/command-line/configuration.ts";
 import { markName } from "../../tools/endisk/data-folder/index-link-io.ts";
-import {
-  openKeys,
-  recoveryKeyOf,
-  recoveryKeysIn,
-  recoveryKeyText,
-} from "../../tools/endisk/keys/sealed-keys.ts";
+import { openKeys } from "../../tools/endisk/keys/sealed-keys.ts";
 import { nodeArguments } from "../../tools/linux/attach/iscsi-sessions-io.ts";
 import { unitOf } from "../../tools/linux/brick-units.ts";
 import { noteOf } from "../../tools/proxmox/devices-io.ts";

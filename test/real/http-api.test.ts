@@ -201,6 +201,7 @@ const calls: readonly (readonly [
   ["POST /v1/bricks/{number}/upgrade", { number: 3 }],
   ["POST /v1/upgrade/finish", {}],
   ["GET /v1/secret", {}],
+  ["GET /v1/secret/recovery-key", {}],
   ["POST /v1/secret/rotate", { without: [2] }, 409],
   ["POST /v1/force-quorum", { lost: [2] }, 409],
   ["POST /v1/receivers", { name: "ops", kind: "json", url: "ftp://127.0.0.1" }, 400],

@@ -25,13 +25,20 @@ function withKeyIn(text: string) {
   return { upArgs: ["--recovery-key-file", file] };
 }
 
+const problems = async () => (await cluster.status()).health.problems.map(({ code }) => code);
+
 test("the recovery key that END has printed last brings all volumes back", async () => {
   await cluster.start();
   const first = cluster.lines.join("\n");
   const secret = { name: "secret", sizeBytes: 2 ** 20, copies: 1, encrypt: true };
   await cluster.callApi("POST /v1/volumes", secret);
   for (const name of ["plain", "secret"]) await qemuIo(cluster.url(1, name), "write -P 7 0 64k");
+  assert.ok(!(await problems()).includes("recovery_key_unseen"));
+  // A program that rotates the secret shows the new key to nobody.
+  await cluster.endisk("secret", "rotate", "--json");
+  assert.ok((await problems()).includes("recovery_key_unseen"));
   const rotated = await cluster.endisk("secret", "rotate");
+  assert.ok(!(await problems()).includes("recovery_key_unseen"));
   await reinstall();
   await assert.rejects(cluster.start(withKeyIn(first)), /the recovery key does not open/);
   await cluster.start(withKeyIn(rotated));

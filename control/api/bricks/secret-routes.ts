@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { secretOf } from "../../../brick/cluster/records/secret-record.ts";
+import { recoveryKeyText } from "../../../brick/crypt/recovery-key.ts";
 import { rotationProgress } from "../../health/bricks/secret-problems.ts";
 import { limits } from "../../state/limits/limits.ts";
 import { route } from "../admin/route.ts";
@@ -25,8 +26,20 @@ export const secretRoutes = {
     reply: secret,
     act: async (admin) => secretView(await admin.fresh()),
   }),
+  "GET /v1/secret/recovery-key": route({
+    summary: "Show the key that opens the bricks' data folders on another machine",
+    role: "admin",
+    commands: ["secret recovery-key"],
+    input: z.object({}),
+    reply: z.object({ recoveryKey: about(z.string(), "a rotation replaces it") }),
+    act: async (admin) => {
+      await admin.fresh();
+      admin.node.keyFiles?.noteRecoveryKeyShown(admin.clusterSecret);
+      return { recoveryKey: recoveryKeyText(admin.clusterSecret) };
+    },
+  }),
   "POST /v1/secret/rotate": route({
-    summary: "Begin to replace the cluster's secret; the cluster finishes it",
+    summary: "Begin to replace the cluster's secret and recovery key; the cluster finishes it",
     role: "admin",
     commands: ["secret rotate"],
     input: z.object({

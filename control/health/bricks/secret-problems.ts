@@ -1,4 +1,4 @@
-import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { type ClusterState, isRemoved } from "../../../brick/cluster/cluster-state.ts";
 import { secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { printable } from "../../../brick/printable.ts";
 import { credentialsToReseal, rotationObstacle } from "../../state/bricks/secret-commands.ts";
@@ -43,7 +43,28 @@ export function secretProblems(facts: HealthInput): Finding[] {
       advice: "`endisk secret rotate`, unless that machine stays in safe hands",
     });
   }
-  return [...findings, ...keysWithData(facts)];
+  return [...findings, ...keysWithData(facts), ...(progress === null ? unseenKey(facts) : [])];
+}
+
+/** A brick that does not answer may be the one that has shown the key. */
+function unseenKey({ state, stats }: HealthInput): Finding[] {
+  const isNeeded = Object.values(state.volumes).some(({ keyDomain }) => keyDomain !== undefined);
+  const isUnseen = Object.values(state.bricks).every(
+    ({ number }) => isRemoved(state, number) || stats.get(number)?.isRecoveryKeyUnseen,
+  );
+  if (!isNeeded || !isUnseen) return [];
+  return [
+    {
+      code: "recovery_key_unseen",
+      concerns: {},
+      subject: "cluster",
+      what: "no brick has shown the cluster's current recovery key to anybody",
+      sinceMs: 0,
+      doing: "without it, encrypted volumes are lost if the systems of all machines are",
+      advice:
+        "`endisk secret recovery-key`, or the dashboard's page Bricks; keep the key outside the cluster",
+    },
+  ];
 }
 
 function keysWithData({ stats }: HealthInput): Finding[] {

@@ -170,6 +170,13 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
   rotation_unfinished: [secret({ unconfirmed: [2] }), ""],
   secret_missing: [secret({ leftOut: [3] }), "brick 3"],
   keys_with_data: [report({ keysFault: "EROFS" }), "brick 2"],
+  recovery_key_unseen: [
+    steps(
+      (facts) => withVolume(facts, "disk0", { keyDomain: 1 }),
+      ...[1, 2, 3].map((number) => report({ isRecoveryKeyUnseen: true }, number)),
+    ),
+    "",
+  ],
   secret_exposed: [secret({ exposedBy: [4] }), ""],
   builds_differ: [report({ build: "0.9" }), "brick 2"],
   build_incompatible: [

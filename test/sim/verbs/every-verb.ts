@@ -211,6 +211,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/force-quorum": async (has) => ({ lost: [has.absent], acceptLoss: true }),
   "POST /v1/join-tokens": async () => ({ minutes: 1 }),
   "GET /v1/secret": none,
+  "GET /v1/secret/recovery-key": none,
   "POST /v1/secret/rotate": async (has) => ({ without: [has.absent] }),
   "GET /v1/hosts": none,
   "GET /v1/hosts/{name}": ofHost,

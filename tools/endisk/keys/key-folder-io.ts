@@ -1,6 +1,9 @@
 import { hash } from "node:crypto";
 import fs from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { secretIdOf } from "../../../brick/crypt/cluster-secrets.ts";
+import { recoveryKeyOf } from "../../../brick/crypt/recovery-key.ts";
+import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import {
   nextSecretFileName,
   readSecret,
@@ -13,7 +16,7 @@ import { syncFolder } from "../../linux/durable-files-io.ts";
 import { liesIn } from "../../linux/mounts.ts";
 import { isInImage, stateFolder } from "../runtime/state-folder-io.ts";
 import { masterKeyFileName, masterKeyIn, writeKeyFile } from "./key-files-io.ts";
-import { type BrickKeys, recoveryKeyOf } from "./sealed-keys.ts";
+import type { BrickKeys } from "./sealed-keys.ts";
 
 /**
  * A disk that is sold, returned or stolen must open nothing. So a brick keeps the cluster's secret
@@ -22,6 +25,8 @@ import { type BrickKeys, recoveryKeyOf } from "./sealed-keys.ts";
 
 /** Where the package's unit has its key folders. */
 export const packageKeysRoot = "/var/lib/endisk-keys";
+
+const shownFileName = "recovery-key.shown";
 
 /** The types of tmpfs, ramfs and overlayfs in statfs(2). */
 const volatileTypes = [0x01021994, 0x858458f6, 0x794c7630];
@@ -92,6 +97,19 @@ export function readKeys(dataFolder: string): BrickKeys | null {
   if (secret === null) return null;
   const masterKey = masterKeyIn(dataFolder) ?? masterKeyIn(secretFolderOf(dataFolder));
   return { secret, nextSecret: readSecret(dataFolder, nextSecretFileName), masterKey };
+}
+
+/** Records beside the brick's keys that the recovery key of this secret was shown to an admin. */
+export function noteRecoveryKeyShown(dataFolder: string, secret: Buffer): void {
+  writeKeyFile(
+    join(secretFolderOf(dataFolder), shownFileName),
+    Buffer.from(secretIdOf(secret), "hex"),
+  );
+}
+
+export function wasRecoveryKeyShown(dataFolder: string, secret: Buffer): boolean {
+  const id = readPlainFile(join(secretFolderOf(dataFolder), shownFileName));
+  return id?.toString().trim() === secretIdOf(secret);
 }
 
 /** The cluster's recovery keys, as the bricks that run or ran on this machine know them. */

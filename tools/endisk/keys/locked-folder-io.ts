@@ -2,6 +2,7 @@ import fs from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { ClusterSecrets } from "../../../brick/crypt/cluster-secrets.ts";
+import { recoveryKeyOf } from "../../../brick/crypt/recovery-key.ts";
 import { holdFolder } from "../../../brick/platform/linux/held-folder-io.ts";
 import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import type { Log } from "../../../brick/platform/log-levels.ts";
@@ -29,17 +30,13 @@ import {
   ifReadable,
   keyFolderFor,
   machineRecoveryKeys,
+  noteRecoveryKeyShown,
   readKeys,
   requireFitForKeys,
   storeKeys,
+  wasRecoveryKeyShown,
 } from "./key-folder-io.ts";
-import {
-  type BrickKeys,
-  openKeys,
-  recoveryKeyOf,
-  sealedKeysFileName,
-  sealKeys,
-} from "./sealed-keys.ts";
+import { type BrickKeys, openKeys, sealedKeysFileName, sealKeys } from "./sealed-keys.ts";
 
 /**
  * Takes the keys out of a data folder, and gives a folder its keys back on a machine that lacks
@@ -173,6 +170,9 @@ export class KeyKeeper {
   /** Whether the secret was a file in the data folder when the brick started. */
   readonly #wasInFolder: boolean;
   #isDestroyed = false;
+  #isSealed: boolean;
+  /** The secret whose recovery key this brick has shown last. */
+  #shown: Buffer | null;
 
   constructor(
     { dataFolder, masterKeyFile, log }: Pick<BrickOptions, "dataFolder" | "masterKeyFile" | "log">,
@@ -189,6 +189,8 @@ export class KeyKeeper {
       installKeys(dataFolder, brick, []);
       log(`its master key was restored from ${sealedKeysFileName}`, "warn");
     }
+    this.#isSealed = !this.#wasInFolder;
+    this.#shown = wasRecoveryKeyShown(dataFolder, secret) ? secret : null;
     const held = { secret, nextSecret: readSecret(dataFolder, nextSecretFileName) };
     // The writes are synchronous, so none can fall between the steps of a move.
     this.secrets = new ClusterSecrets(held, async (which, changed) => {
@@ -204,6 +206,24 @@ export class KeyKeeper {
     const keys = readKeys(this.#folder);
     if (keys === null) throw new Error(`${secretFolderOf(this.#folder)} has lost the secret`);
     writeSealed(this.#folder, keys);
+  }
+
+  /** Whether the disk needs a recovery key that this brick has shown to nobody. */
+  get isRecoveryKeyUnseen(): boolean {
+    return this.#isSealed && !this.#shown?.equals(this.secrets.current);
+  }
+
+  /** Never throws: the key is needed most when a disk fails. */
+  noteRecoveryKeyShown(secret: Buffer): void {
+    this.#shown = secret;
+    try {
+      if (this.#isSealed) noteRecoveryKeyShown(this.#folder, secret);
+    } catch (error) {
+      this.#log(
+        `it cannot record that it showed the recovery key: ${(error as Error).message}`,
+        "warn",
+      );
+    }
   }
 
   /** Moves the keys once no older build can need them in the data folder. */
@@ -247,6 +267,8 @@ export class KeyKeeper {
     storeKeys(keyFolder, keys);
     writeSealed(folder, keys);
     if (!isLinked) linkSecret(folder, keyFolder);
+    this.#isSealed = true;
+    if (this.#shown !== null) this.noteRecoveryKeyShown(this.#shown);
     this.#removeOldFiles();
     if (!isLinked) this.#log(`its keys are in ${keyFolder} now`, "info");
   }

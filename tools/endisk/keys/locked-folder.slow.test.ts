@@ -4,11 +4,11 @@ import fs from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { after, mock, test } from "node:test";
+import { recoveryKeyOf } from "../../../brick/crypt/recovery-key.ts";
 import { readSecret, secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { masterKeyOf } from "../server/master-key-io.ts";
 import { keyFolderFor, readKeys } from "./key-folder-io.ts";
 import { KeyKeeper, openSealed, storeFirstSecret, unlockFolder } from "./locked-folder-io.ts";
-import { recoveryKeyOf } from "./sealed-keys.ts";
 
 const root = fs.mkdtempSync(join(tmpdir(), "endisk-keys-"));
 after(() => {

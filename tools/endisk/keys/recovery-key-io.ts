@@ -1,6 +1,7 @@
-import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
+import { recoveryKeysIn, recoveryKeyText } from "../../../brick/crypt/recovery-key.ts";
+import { readPrivateFile, secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { UsageError } from "../command-line/options.ts";
-import { recoveryKeysIn, recoveryKeyText } from "./sealed-keys.ts";
+import { noteRecoveryKeyShown } from "./key-folder-io.ts";
 
 /** How commands take and show the cluster's recovery key. */
 
@@ -23,7 +24,13 @@ export function requireRecoveryKeys(text: string, subject: string): Buffer[] {
   throw new UsageError(`${subject} no recovery key, which is "endisk-recovery-" and 64 hex digits`);
 }
 
-export function recoveryKeyNotice(secret: Buffer): string {
+export function recoveryKeyNotice(recoveryKey: string): string {
   const why = "The data disks need it if the systems of all machines are lost";
-  return `Keep this recovery key outside the cluster. ${why}:\n  ${recoveryKeyText(secret)}`;
+  return `Keep this recovery key outside the cluster. ${why}:\n  ${recoveryKey}`;
+}
+
+/** The notice for a cluster that was just created in the folder, and does not run yet. */
+export function firstRecoveryKeyNotice(folder: string, secret: Buffer): string {
+  if (secretFolderOf(folder) !== folder) noteRecoveryKeyShown(folder, secret);
+  return recoveryKeyNotice(recoveryKeyText(secret));
 }

@@ -1,11 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { z } from "zod";
-import {
-  nonceBytes,
-  openWithNonce,
-  sealingKey,
-  sealWithNonce,
-} from "../../../brick/crypt/master-key.ts";
+import { nonceBytes, openWithNonce, sealWithNonce } from "../../../brick/crypt/master-key.ts";
+import { recoveryKeyOf } from "../../../brick/crypt/recovery-key.ts";
 import {
   parseVersioned,
   UnknownVersionError,
@@ -15,9 +11,6 @@ import {
 /**
  * A brick's keys lie on its machine, which may be lost while the data disk survives. So the data
  * folder has a copy of them, sealed with the cluster's recovery key.
- *
- * The recovery key is a one-way function of the cluster's secret. So every machine of the cluster
- * can tell it, a rotation replaces it, and it opens nothing without a data folder.
  */
 
 export const sealedKeysFileName = "keys.sealed";
@@ -27,20 +20,6 @@ export interface BrickKeys {
   readonly nextSecret: Buffer | null;
   /** Null until the brick has made one, which it never does with --master-key-file. */
   readonly masterKey: Buffer | null;
-}
-
-export function recoveryKeyOf(secret: Buffer): Buffer {
-  return sealingKey(secret, "cluster recovery");
-}
-
-export function recoveryKeyText(secret: Buffer): string {
-  return `endisk-recovery-${recoveryKeyOf(secret).toString("hex")}`;
-}
-
-/** All recovery keys in a text, which may be the whole output of the command that printed them. */
-export function recoveryKeysIn(text: string): Buffer[] {
-  const found = text.matchAll(/endisk-recovery-([0-9a-f]{64})\b/g);
-  return [...found].map(([, digits]) => Buffer.from(digits!, "hex"));
 }
 
 const about = Buffer.from("endisk sealed keys 1");

@@ -2,6 +2,7 @@ import { randomInt } from "node:crypto";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { recoveryKeyOf } from "../../../brick/crypt/recovery-key.ts";
 import { printable } from "../../../brick/printable.ts";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { parseJoinToken } from "../../../control/api/join-token.ts";
@@ -31,7 +32,6 @@ import {
 import { namesIn } from "../data-folder/index-link-io.ts";
 import { lockedError, unlockFolder } from "../keys/locked-folder-io.ts";
 import { readRecoveryKeys } from "../keys/recovery-key-io.ts";
-import { recoveryKeyOf } from "../keys/sealed-keys.ts";
 import { stateFolder } from "../runtime/state-folder-io.ts";
 import { storeFolderName } from "../server/start-space-io.ts";
 import { requireEmpty } from "../setup/folders-io.ts";

@@ -129,7 +129,7 @@ export async function startBrick(
   const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
   const diskHealth = diskHealthReader(options.dataFolder);
   node.disks = () => diskHealth()?.disks;
-  node.keysFault = () => folder.keys.fault ?? undefined;
+  node.keyFiles = folder.keys;
   const sources = brickMetrics({ node, wire: peers.wire, commands, latencies, meter });
   const metrics = metricsText(node.number, { ...sources, diskHealth });
   const { proxy, log } = options;

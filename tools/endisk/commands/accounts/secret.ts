@@ -3,11 +3,10 @@ import type { Command } from "commander";
 import type { ReplyOf } from "../../../../control/api/client/api-call.ts";
 import { bricksText } from "../../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
-import { secretInForce } from "../../client/secret-in-force-io.ts";
+import { askRecoveryKey } from "../../client/cluster-recovery-key-io.ts";
 import { brickNumberSchema, parseOption } from "../../command-line/options.ts";
 import { showProgress } from "../../command-line/screen-io.ts";
 import { recoveryKeyNotice } from "../../keys/recovery-key-io.ts";
-import { recoveryKeyText } from "../../keys/sealed-keys.ts";
 import { type AdminOptions, ask, askPatiently, print, withClusterOptions } from "../admin.ts";
 import { noteOnInterrupt } from "../wait-for-job.ts";
 
@@ -50,7 +49,7 @@ export function addSecret(endisk: Command): void {
         stopNoting();
         showProgress(null);
       });
-      const notice = options.json ? "" : recoveryKeyNotice(await secretInForce(options));
+      const notice = options.json ? "" : recoveryKeyNotice(await askRecoveryKey(options));
       print(options, ended, () => `${rotatedText(begun, ended)}\n${notice}`);
     });
   withClusterOptions(
@@ -64,7 +63,7 @@ export function addSecret(endisk: Command): void {
       .command("recovery-key")
       .description("Print the key that opens the bricks' data folders on another machine"),
   ).action(async (options: AdminOptions) => {
-    const recoveryKey = recoveryKeyText(await secretInForce(options));
+    const recoveryKey = await askRecoveryKey(options);
     print(options, { recoveryKey }, () => recoveryKey);
   });
 }

@@ -2,7 +2,7 @@ import type { Command } from "commander";
 import { refuseBareMountPoint } from "../../bootstrap/brick-record-io.ts";
 import { requireOutsideImage } from "../../bootstrap/container-io.ts";
 import { establishIdentity, readIdentity } from "../../data-folder/brick-identity-io.ts";
-import { recoveryKeyNotice } from "../../keys/recovery-key-io.ts";
+import { firstRecoveryKeyNotice } from "../../keys/recovery-key-io.ts";
 import { requireMachine } from "../../server/machine-needs-io.ts";
 import { pidFileIn, takePidFile } from "../../server/pid-file-io.ts";
 import { requireSpace, withStartSpace } from "../../server/start-space-io.ts";
@@ -37,8 +37,8 @@ export function addInit(endisk: Command): void {
         const establish = () => establishIdentity(options);
         const { identity, secret } = await withStartSpace(dataFolder, log, establish);
         const created = `created cluster ${identity.clusterId} with brick 1 in ${dataFolder}`;
-        const text = `${created}\n${recoveryKeyNotice(secret)}`;
-        process.stdout.write(`${given.json ? JSON.stringify(identity, null, 2) : text}\n`);
+        const text = () => `${created}\n${firstRecoveryKeyNotice(dataFolder, secret)}`;
+        process.stdout.write(`${given.json ? JSON.stringify(identity, null, 2) : text()}\n`);
       } finally {
         pidFile.release();
       }

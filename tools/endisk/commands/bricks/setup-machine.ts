@@ -2,7 +2,6 @@ import { mkdirSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../../brick/rpc/address.ts";
-import { readSecret } from "../../../../control/api/api-secret-io.ts";
 import { blockedAmong } from "../../../../control/api/blocked-ports-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../../control/api/join-token.ts";
 import { classProblems } from "../../../../control/health/bricks/disk-problems.ts";
@@ -379,7 +378,8 @@ async function sayResult(folders: readonly string[]): Promise<void> {
   if (machines > 2) sayLine("Next: endisk volume create NAME --size SIZE");
   if (machines > 1) return;
   await sayDashboard(data);
-  sayLine(`\n${recoveryKeyNotice(readSecret(data)!)}`);
+  const { recoveryKey } = await ask({ data }, "GET /v1/secret/recovery-key");
+  sayLine(`\n${recoveryKeyNotice(recoveryKey)}`);
   const { token } = await ask({ data }, "POST /v1/join-tokens", firstToken);
   const join = port === defaultPorts.api ? host : api;
   sayLine(`\nOn each further machine, within an hour:\n  endisk setup FOLDER... --join ${join}`);

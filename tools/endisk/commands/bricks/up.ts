@@ -43,7 +43,7 @@ import {
   markNewCluster,
   unmarkNewCluster,
 } from "../../data-folder/new-cluster-io.ts";
-import { recoveryKeyNotice, recoveryKeyOption } from "../../keys/recovery-key-io.ts";
+import { firstRecoveryKeyNotice, recoveryKeyOption } from "../../keys/recovery-key-io.ts";
 import { endiskCommand, shellWord } from "../../runtime/program-path-io.ts";
 import { isNotYetThere } from "../../server/late-listener-io.ts";
 import { requireMachine } from "../../server/machine-needs-io.ts";
@@ -245,7 +245,7 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
     say(
       `new cluster in ${resolve(plan.folder)}: ${counted(plan.brickCount, "brick")} of ${sizeText(capacityBytes)}`,
     );
-    for (const line of recoveryKeyNotice(made.secret).split("\n")) say(line);
+    for (const line of firstRecoveryKeyNotice(first, made.secret).split("\n")) say(line);
   } else {
     say(`cluster in ${resolve(plan.folder)}: ${counted(plan.brickCount, "brick")}`);
   }

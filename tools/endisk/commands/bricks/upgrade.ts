@@ -4,7 +4,6 @@ import { hasFeature } from "../../../../brick/rpc/feature-level.ts";
 import { hostsReturnMs } from "../../../../control/node/volume-users.ts";
 import { bricksText } from "../../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
-import { secretInForce } from "../../client/secret-in-force-io.ts";
 import { withExamples } from "../../command-line/help.ts";
 import { parseOption } from "../../command-line/options.ts";
 import { sayLine } from "../../command-line/output-io.ts";
@@ -49,9 +48,11 @@ export function addUpgrade(endisk: Command): void {
         ? `the feature level is ${level} now: builds that do not know it can no longer run`
         : `the feature level stays at ${level}: no brick that answers knows a newer one`,
     ];
-    if (hasFeature({ level }, "keysApart") && !hasFeature({ level: levelBefore }, "keysApart")) {
-      const notice = recoveryKeyNotice(await secretInForce(options));
-      lines.push("The bricks move their keys off the data disks.", notice);
+    const doKeysMove =
+      hasFeature({ level }, "keysApart") && !hasFeature({ level: levelBefore }, "keysApart");
+    if (doKeysMove && !options.json) {
+      const { recoveryKey } = await ask(options, "GET /v1/secret/recovery-key");
+      lines.push("The bricks move their keys off the data disks.", recoveryKeyNotice(recoveryKey));
     }
     print(options, finished, () => lines.join("\n"));
   });
