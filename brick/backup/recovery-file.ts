@@ -5,7 +5,7 @@ import type { RepositoryAccess } from "./store/repository-access.ts";
  * that is needed to restore backups on any machine after the whole cluster is lost.
  */
 
-type Field = Exclude<keyof RepositoryAccess, "isEncrypted">;
+type Field = Exclude<keyof RepositoryAccess, "isEncrypted" | "clusterId">;
 
 /** The label of each field's line. Empty fields are left out. */
 const lines = {

@@ -29,7 +29,8 @@ export class RepositoryKeys {
     const { address, endpoint, region, sealed } = repository;
     const key = this.#deps.keys.keyring.keyOf(repository.keyDomain);
     const secrets = key === null ? null : openRepository(key, this.#owner(repository), sealed);
-    return secrets === null ? null : { address, endpoint, region, ...secrets };
+    const { clusterId } = this.#deps.state();
+    return secrets === null ? null : { address, endpoint, region, clusterId, ...secrets };
   }
 
   /** Encrypts the secrets for the cluster state. Returns null if this brick lacks the key. */

@@ -36,6 +36,10 @@ export interface BackupStore {
   anyContent?(): Promise<string | null>;
   /** Daily maintenance, which any process may run. Most stores need none. */
   tend?(): Promise<void>;
+  /** Tries to tell other clusters which backup servers this one uses (servers-in-use.ts). */
+  claim?(isBackup: boolean): Promise<void>;
+  /** Rejects if another cluster has written to backup servers that this one lacks. */
+  requireWhole?(): Promise<void>;
   /**
    * True if each object is erasure-coded across several machines. This has two consequences:
    *

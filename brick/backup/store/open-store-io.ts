@@ -42,7 +42,8 @@ function openNew(access: RepositoryAccess): BackupStore {
   throw new StoreError("wrong", `${JSON.stringify(address)} is not ${kinds}`);
 }
 
-function openServers({ address, secretAccessKey, identity }: RepositoryAccess): BackupStore {
+function openServers(access: RepositoryAccess): BackupStore {
+  const { address, secretAccessKey, identity, clusterId } = access;
   const { servers, code } = parseServerGroup(secretAccessKey);
   return new ServersStore({
     name: address.slice(serversScheme.length),
@@ -50,6 +51,7 @@ function openServers({ address, secretAccessKey, identity }: RepositoryAccess): 
     code: code ?? usualCode(servers.length),
     key: keyFor(identity, "fragments"),
     clock: realClock,
+    clusterId,
     random: randomBytes,
   });
 }

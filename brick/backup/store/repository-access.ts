@@ -18,4 +18,6 @@ export interface RepositoryAccess {
   readonly identity: string;
   /** Whether new objects are encrypted. This never comes from the store. */
   readonly isEncrypted: boolean;
+  /** The cluster that uses the repository. Absent if a command reads it without one. */
+  readonly clusterId?: string;
 }

@@ -54,6 +54,7 @@ export interface ServersOptions {
   /** Authenticates the headers of fragments. */
   readonly key: Buffer;
   readonly clock: Clock;
+  readonly clusterId?: string | undefined;
   random(bytes: number): Buffer;
 }
 
@@ -68,6 +69,8 @@ interface Shape {
 
 /** How many objects' fragment locations are cached. A restore reads many ranges per object. */
 const shapesMax = 1000;
+/** After this long, a claim that a slow server holds up goes on in the background. */
+const claimMsMax = 5000;
 const headRange = { fromBytes: 0, lengthBytes: fragmentHeaderBytes };
 
 export class ServersStore implements BackupStore, TendedServers {
@@ -77,19 +80,21 @@ export class ServersStore implements BackupStore, TendedServers {
   readonly key: Buffer;
   readonly #code: CodeName;
   readonly #clock: Clock;
+  readonly #clusterId: string | undefined;
   readonly #random: (bytes: number) => Buffer;
   readonly #placement: ServerPlacement<ServerLink>;
   readonly #serverCount: number;
   readonly #shapes = new Map<string, Shape>();
   readonly #ranges = new RangeLog();
 
-  constructor({ name, links, code, key, clock, random }: ServersOptions) {
+  constructor({ name, links, code, key, clock, clusterId, random }: ServersOptions) {
     requireCode(code, links.length);
     this.address = `servers:${name}`;
     this.links = links;
     this.key = key;
     this.#code = code;
     this.#clock = clock;
+    this.#clusterId = clusterId;
     this.#random = random;
     this.#serverCount = code.dataCount + code.parityCount;
     this.#placement = new ServerPlacement(links, this.#serverCount);
@@ -179,9 +184,21 @@ export class ServersStore implements BackupStore, TendedServers {
     return found.flat()[0] ?? null;
   }
 
+  async claim(isBackup: boolean): Promise<void> {
+    const late = Promise.withResolvers<void>();
+    const timer = this.#clock.after(claimMsMax, late.resolve);
+    const claimed = this.requireWhole(isBackup).catch(storeErrorOrThrow);
+    await Promise.race([claimed, late.promise]).finally(() => timer.cancel());
+  }
+
+  requireWhole(isBackup = false): Promise<void> {
+    const user = { clusterId: this.#clusterId, isBackup };
+    return agreeOnServers(this.links, this.key, this.#clock.wallMs(), user);
+  }
+
   /** Daily upkeep: finds and repairs the fragments that servers have missed or lost. */
   async tend(): Promise<void> {
-    await agreeOnServers(this.links, this.key, this.#clock.wallMs());
+    await this.requireWhole();
     await tendServers(this, this.#clock.wallMs(), this.#random);
   }
 

@@ -7,6 +7,7 @@ import { backUpVolume } from "../backup-run.ts";
 import { expireBackups, listBackups, lockBackup } from "../retention.ts";
 import type { KnownSeries } from "../series.ts";
 import type { BackupStore } from "../store/backup-store.ts";
+import { inUseName } from "../store/servers-in-use.ts";
 import { MemoryServers } from "../store/testing/memory-servers.ts";
 import { BackupScene, beginScene, MemoryVolume } from "../testing/backup-scene.ts";
 import { memoryKv } from "../testing/memory-kv.ts";
@@ -62,6 +63,56 @@ test("backup servers are repaired even when a damaged backup makes the prune fai
   const { worker, access } = workerOn(store, clock, scene);
   await assert.rejects(worker.prune(access, false), /is damaged/);
   assert.equal(servers.holdersOf(damaged), 4);
+});
+
+/** A repository on eight backup servers, of which each cluster has those that it names. */
+async function sharedServers() {
+  const servers = new MemoryServers({ dataCount: 2, parityCount: 2 }, 8);
+  const scene = new BackupScene();
+  await scene.create(true, servers.open(4));
+  const volume = new MemoryVolume(1, MiB);
+  const cluster = (id: string, ...indexes: number[]) => {
+    const { worker, access } = workerOn(servers.openAs(id, indexes), servers.clock, scene);
+    const volumes = () => [{ ...volume, base: "", source: volume.snapshot().since(null) }];
+    return {
+      add: () => worker.initialize(access),
+      backUp: () =>
+        worker.run(access, { ...scene.about(volume), ...unwatched, volumes: volumes() }),
+      prune: (isNow = false) => worker.prune(access, isNow),
+    };
+  };
+  return { servers, cluster };
+}
+
+test("no prune runs while another cluster has backed up to servers that this one lacks", async () => {
+  const cases = [
+    ["added servers", [0, 1, 2, 3, 4, 5, 6, 7]],
+    ["a replaced server", [0, 1, 2, 4]],
+  ] as const;
+  for (const [what, indexes] of cases) {
+    const { servers, cluster } = await sharedServers();
+    const lacking = cluster("b", 0, 1, 2, 3);
+    await cluster("a", ...indexes).backUp();
+    for (const days of [0, 100]) {
+      await servers.sleep(days * dayMs);
+      await lacking.add();
+      await lacking.backUp();
+      for (const isNow of [false, true]) {
+        await assert.rejects(lacking.prune(isNow), /same access tokens/, what);
+      }
+    }
+    await cluster("b", ...indexes).prune();
+    await cluster("a", ...indexes).prune();
+  }
+});
+
+test("a server can be replaced at once, also by the successor of a lost cluster", async () => {
+  const { servers, cluster } = await sharedServers();
+  await cluster("lost", 0, 1, 2, 3).backUp();
+  const outdated = servers.servers[0]!.objects.get(inUseName)!;
+  await cluster("new", 0, 1, 2, 3).add();
+  servers.servers[0]!.objects.set(inUseName, outdated);
+  await cluster("new", 0, 1, 2, 4).prune();
 });
 
 test("a run of many volumes reads each earlier backup's record only a few times", async (t) => {

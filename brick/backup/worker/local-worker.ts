@@ -123,10 +123,13 @@ export class LocalWorker implements BackupWorker {
   }
 
   initialize(access: RepositoryAccess): Promise<string> {
-    const { guide, random } = this.#deps;
+    const { guide, random, openStore } = this.#deps;
     return this.#using(access, async (store) => {
       const file = await readRepositoryFile(store, access.identity);
-      if (typeof file !== "string") return file.scriptHash;
+      if (typeof file !== "string") {
+        await openStore(access).claim?.(false);
+        return file.scriptHash;
+      }
       // Replace the file only if backups prove that the repository is ours. Otherwise this rejects.
       if (file === "foreign") await Repository.open(store, { ...access, random });
       try {
@@ -180,7 +183,10 @@ export class LocalWorker implements BackupWorker {
     const { random, openStore } = this.#deps;
     if (isNow) {
       return this.#writing(access, true, () =>
-        this.#with(access, (repository) => pruneNow({ repository, random })),
+        this.#with(access, async (repository) => {
+          await openStore(access).requireWhole?.();
+          return pruneNow({ repository, random });
+        }),
       );
     }
     // Run the upkeep first, because a single damaged backup makes every prune fail.
@@ -206,6 +212,7 @@ export class LocalWorker implements BackupWorker {
 
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
     const backUp = async (repository: Repository) => {
+      await this.#deps.openStore(access).claim?.(true);
       const known = await this.#openKnown(access);
       const backups: MadeBackup[] = [];
       let sentBytes = 0;

@@ -49,9 +49,14 @@ export class MemoryServers {
 
   /** Opens the first `serverCount` servers as another, independent client. */
   open(serverCount = this.servers.length): ServersStore {
-    const links = this.servers.slice(0, serverCount).map((server, index) => {
+    return this.openAs(undefined, [...this.servers.keys()].slice(0, serverCount));
+  }
+
+  /** Opens the servers with these indexes as a cluster does. */
+  openAs(clusterId: string | undefined, indexes: readonly number[]): ServersStore {
+    const links = indexes.map((index) => {
       const about = { name: `backup server ${index + 1}`, sizeBytes: 1000 };
-      return new ServerLink(`id ${index + 1}`, about, server, this.clock);
+      return new ServerLink(`id ${index + 1}`, about, this.servers[index]!, this.clock);
     });
     const random = (bytes: number) => this.#prng.fill(Buffer.alloc(bytes));
     return new ServersStore({
@@ -60,6 +65,7 @@ export class MemoryServers {
       code: this.#code,
       key: Buffer.alloc(32, 7),
       clock: this.clock,
+      clusterId,
       random,
     });
   }
