@@ -53,7 +53,7 @@ test("each condition of a mirror has its state and its problem", () => {
   const withLoss = (isPartial: boolean) => {
     const facts = withMirror(secondary);
     const loss = { chunks: 1, branches: [], isPartial, sinceMs: wallMs };
-    const shard = facts.state.volumes["disk0"]!.shards[0]!;
+    const shard = facts.state.volumes.disk0!.shards[0]!;
     return withState(facts, { lossChecks: { round: 1, shards: { [shard]: { round: 1, loss } } } });
   };
   const cases: [HealthInput, state: string, code?: string][] = [
