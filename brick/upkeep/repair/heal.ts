@@ -39,6 +39,9 @@ const scrubStepBytesMax = 1 * MiB;
 const scrubRetryMsMax = 60_000;
 const checkFilesEveryMs = 1000;
 
+/** A range of keys, which are spread evenly from 0 to 1 by their first bytes. */
+export const allKeys: { readonly from: number; readonly to: number } = { from: 0, to: 1 };
+
 /**
  * Repairs damage on this brick's medium. The scrub reads and verifies the whole store again and
  * again, slowly. Every chunk that is found damaged, or missing although the map lists it here, is
@@ -52,6 +55,8 @@ export class Heal {
   notedCount = 0;
   /** How many times damage was found that is not in the queue. `Refill` must search for it. */
   droppedCount = 0;
+  /** The part of the keys that `Refill` searches now. All others get only half of the queue. */
+  sought = allKeys;
   readonly #deps: HealDeps;
   readonly #options: HealOptions;
   /** Chunks to fetch, by `keyName`, with the time of the next attempt. */
@@ -96,6 +101,9 @@ export class Heal {
     if (this.#queue.has(name) || this.#healing.isStopped) return;
     // A restart loses the queue.
     this.#deps.store.setUnhealedDamage(true);
+    const place = key.readUInt32BE() / 2 ** 32;
+    const isSought = this.sought.from <= place && place < this.sought.to;
+    if (!isSought && this.#queue.size >= this.#options.queueKeysMax >> 1) return;
     if (this.#queue.size >= this.#options.queueKeysMax) {
       this.#noteUnqueued();
       return;

@@ -4,7 +4,7 @@ import { isRefilling } from "../../cluster/losses.ts";
 import { isExpected } from "../../cluster/placement/placement.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { Superblock } from "../../store/superblock.ts";
-import type { Heal } from "./heal.ts";
+import { allKeys, type Heal } from "./heal.ts";
 
 /** A GC epoch, and how many chunks had been found missing and been healed before it began. */
 interface Round {
@@ -13,6 +13,7 @@ interface Round {
   readonly bricks: readonly BrickNumber[];
   readonly notedCount: number;
   readonly healedCount: number;
+  readonly droppedCount: number;
 }
 
 /**
@@ -20,6 +21,9 @@ interface Round {
  * damaged log, or before it has healed earlier damage. Nor does it once its heal queue overflows.
  * GC marks reveal those chunks, and the brick then fetches them (heal.ts). It keeps requesting GC
  * epochs until one finds nothing that can be healed.
+ *
+ * The fragments of lost data are missing in every round, and may fill the queue each time. The
+ * search then goes through the keys in parts that fit.
  */
 export class Refill {
   readonly #self: BrickNumber;
@@ -40,10 +44,8 @@ export class Refill {
   }
 
   /** Returns the GC epoch to request, "done" if nothing is left to fetch, or null to wait. */
-  update(
-    state: ClusterState,
-    { notedCount, droppedCount, queuedCount, counters }: Heal,
-  ): number | "done" | null {
+  update(state: ClusterState, heal: Heal): number | "done" | null {
+    const { notedCount, droppedCount, queuedCount, counters } = heal;
     if (droppedCount > this.#droppedCount) this.#hasUnhealedDamage = true;
     this.#droppedCount = droppedCount;
     const brick = brickOf(state, this.#self);
@@ -65,15 +67,21 @@ export class Refill {
       const wereAllAsked = [...round.bricks, ...bricks].every(
         (number) => isSteady(state, number) && state.gc.steady[number]!.since <= round.epoch,
       );
-      // The fragments of lost data are missing in every round.
       const wasInVain = queuedCount === 0 && healedCount === round.healedCount;
       if (wereAllAsked && (notedCount === round.notedCount || wasInVain)) {
-        this.#hasUnhealedDamage = false;
-        return "done";
+        const { from, to } = heal.sought;
+        if (droppedCount > round.droppedCount) heal.sought = { from, to: (from + to) / 2 };
+        else if (to < 1) heal.sought = { from: to, to: Math.min(1, to + 2 * (to - from)) };
+        else {
+          heal.sought = allKeys;
+          this.#hasUnhealedDamage = false;
+          return "done";
+        }
       }
     }
     const mayBegin = holders.every((holder) => isReachable(holder));
-    this.#round = mayBegin ? { epoch: state.gcEpoch + 1, bricks, notedCount, healedCount } : null;
+    const counts = { notedCount, healedCount, droppedCount };
+    this.#round = mayBegin ? { epoch: state.gcEpoch + 1, bricks, ...counts } : null;
     return this.#round?.epoch ?? null;
   }
 }

@@ -111,3 +111,31 @@ test("the search for missing chunks ends although some fragments cannot be rebui
   );
   assert.ok(heal.notedCount > 0);
 });
+
+test("lost fragments that fill the heal queue do not hide one that can be rebuilt", async () => {
+  const healOptions = { queueKeysMax: 1 };
+  const cluster = await SimCluster.start({ shardCount: 1, timing, healOptions });
+  await cluster.disk.write(0, MiB);
+  await protect(cluster, { dataFragments: 2 });
+  const extents = extentsOf(cluster);
+  const nameAt = (brick: BrickNumber, { key, holders }: (typeof extents)[number]) =>
+    fragmentName(key, 2, holders.indexOf(brick));
+  const lost = extents.filter((_, at) => at % 4 !== 3);
+  const flips = [];
+  for (const [brick, hit] of [[1, extents] as const, [2, lost] as const]) {
+    await checkpoint(cluster, brick);
+    for (const extent of hit) {
+      const { chunks } = cluster.node(brick).store;
+      const found = await cluster.world.complete(chunks.read(nameAt(brick, extent)));
+      assert.ok(found.ok);
+      flips.push(() => flipBit(cluster, found.bytes, brick));
+    }
+  }
+  for (const flip of flips) flip();
+  const { refill, store } = cluster.node(1);
+  await cluster.world.complete(Promise.all(extents.map((it) => store.chunks.read(nameAt(1, it)))));
+  await cluster.until(() => refill.hasUnhealedDamage);
+  await cluster.until(() => !refill.hasUnhealedDamage, 300_000);
+  const lacking = extents.filter((extent) => !store.chunks.has(nameAt(1, extent)));
+  assert.equal(lacking.length, lost.length);
+});
