@@ -178,7 +178,7 @@ export async function expireBackups(
   const storeMs = await storeNowOrEarlierMs(repository.objects);
   const free = expired.filter((backup) => {
     const untilMs = locks.get(backup.name)?.untilMs;
-    return untilMs === undefined || untilMs <= Math.min(storeMs, reachedMs(backup, retention));
+    return untilMs === undefined || untilMs <= Math.min(reachedMs(backup, retention), storeMs);
   });
   const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
   await unlessLocked(repository.objects.remove(names));

@@ -128,4 +128,20 @@ export const snapshotMutants: readonly Mutant[] = [
       scenario: "a cluster expires no backup that its copy or its original has made",
     },
   ]),
+  ...inFile("brick/backup/worker/local-worker.test.ts", [
+    {
+      name: "history: a slow run keeps the sequence number of its start",
+      file: "brick/backup/worker/local-worker.ts",
+      text: "opened.listedMs > listedMsMax",
+      instead: "opened.listedMs < 0",
+      scenario: "a copy of the cluster expires no backup whose run its own runs have overtaken",
+    },
+    {
+      name: "history: the store's clock alone ends a lock",
+      file: "brick/backup/retention.ts",
+      text: "Math.min(reachedMs(",
+      instead: "Math.max(reachedMs(",
+      scenario: "a locked backup expires only once the store, the cluster and its age agree",
+    },
+  ]),
 ];
