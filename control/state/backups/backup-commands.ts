@@ -60,7 +60,7 @@ import { withoutIdleSnapshots } from "./backup-snapshots.ts";
 /** The length limit of a repository's encrypted credentials: a few KiB, in base64. */
 const sealedMax = 32_768;
 /** The most abandoned runs that a repository's record remembers. */
-const abandonedMax = 16;
+const abandonedMax = 256;
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
 
 /** The settings for connecting to a repository. */
@@ -406,7 +406,8 @@ function skipBackup(state: ClusterState, { id, uuid, fault }: CommandOf<"skipBac
   const rest = { ...run, uuids, fault: "", faultSinceMs: 0 };
   const backupRuns = uuids.length === 0 ? others : { ...state.backupRuns, [id]: rest };
   const backupsGivenUp = givenUpAfter(state, { ...run, uuids: [uuid], fault }, false);
-  return done(withoutIdleSnapshots(state, { ...state, backupRuns, backupsGivenUp }));
+  const noted = withAbandoned(state, run);
+  return done(withoutIdleSnapshots(state, { ...noted, backupRuns, backupsGivenUp }));
 }
 
 function noteBackupFault(
@@ -455,7 +456,7 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
   const fault = command.isCancelled === true ? "" : run.fault;
   const backupsGivenUp = givenUpAfter(state, { ...run, fault }, backups.length > 0);
   const backedUp = [...others, ...newest];
-  const noted = taken && backups.length === 0 ? withAbandoned(state, run) : state;
+  const noted = backups.length === 0 ? withAbandoned(state, run) : state;
   return done(withoutIdleSnapshots(state, { ...noted, backupRuns, backedUp, backupsGivenUp }));
 }
 
@@ -472,9 +473,9 @@ function schedulesAfter(state: ClusterState, run: BackupRunRecord, uuid: string)
 
 /** A later run must not take what this one has stored for the work of a copy of the cluster. */
 function withAbandoned(state: ClusterState, run: BackupRunRecord): ClusterState {
-  if (!hasFeature(state, "keptHistory")) return state;
+  if (!hasFeature(state, "keptHistory") || !snapshotById(state, run.snapshot)) return state;
   const repository = repositoryById(state, run.repository)!;
-  const abandoned = [...(repository.abandoned ?? []), run.snapshot].slice(-abandonedMax);
+  const abandoned = [...new Set(repository.abandoned).add(run.snapshot)].slice(-abandonedMax);
   return withRepository(state, { ...repository, abandoned });
 }
 
