@@ -83,6 +83,18 @@ test("switching on the journal makes no snapshot schedule", async () => {
   assert.deepEqual((await cluster.callApi("GET /v1/schedules", only)).items, []);
 });
 
+test("a lower retention shows what it replaces before it is saved", async () => {
+  const keep = { daily: 30 };
+  await cluster.callApi("POST /v1/schedules", { volumes: ["web"], keep });
+  await open("/volumes/web");
+  await press("Retention");
+  await field("Daily").fill("2");
+  await page.getByRole("dialog").getByText("(daily=30) is replaced by daily=2").waitFor();
+  await press("Cancel");
+  const { items } = await cluster.callApi("GET /v1/schedules", { volume: "web" });
+  assert.deepEqual(items[0]?.keep, keep);
+});
+
 test("a typed time selects the snapshot before it, which the dialog names", async () => {
   const take = (name: string) => cluster.callApi("POST /v1/snapshots", { name, volumes: ["db"] });
   const { takenAt } = await take("good");
