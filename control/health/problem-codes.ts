@@ -76,6 +76,7 @@ export const problemTable = {
   volume_nearly_full: ["info", "90 % of a volume's size is written."],
   protection_ended: ["info", "A volume has lost a mirror, backups, a schedule or copies lately."],
   protection_moved: ["warning", "A volume has the name of a renamed one, but not its protection."],
+  host_fenced: ["warning", "A host has access to a volume, but a forced command has fenced it."],
   quota_near: ["warning", "A project uses 80 % of its quota of space or more."],
   quota_reached: ["warning", "A project has used up its quota, so its writes are refused."],
   limit_near: ["warning", "80 % of a limit are used, or of a tenant's share of it."],

@@ -26,6 +26,7 @@ import { serviceProblems } from "./service-problems.ts";
 import { skippedProblems } from "./skipped-problems.ts";
 import { spaceProblems } from "./space-problems.ts";
 import { codeProblems } from "./volumes/coding.ts";
+import { fenceProblems } from "./volumes/fence-problems.ts";
 import { doubtProblems, lossProblems } from "./volumes/loss-problems.ts";
 import { mapProblems } from "./volumes/map-problems.ts";
 import { safeguardProblems } from "./volumes/safeguard-problems.ts";
@@ -58,6 +59,7 @@ const checks: readonly Check[] = [
   backupProblems,
   mirrorProblems,
   safeguardProblems,
+  fenceProblems,
   secretProblems,
   certificateProblems,
   receiverProblems,

@@ -231,6 +231,14 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
     (facts) => withVolume(facts, "disk0", { formerName: "other" }),
     "volume other",
   ],
+  host_fenced: [
+    (facts) => {
+      const session = { initiatorPort: "iqn.2026-11.example:host", volume: "other", lun: null };
+      const orphans = [{ ...session, uuid: ids.other, isFenced: true as const }];
+      return withState(withVolume(facts, "other", { open: true }), { orphans });
+    },
+    "volume other",
+  ],
   quota_near: [quota(90), "project lab"],
   quota_reached: [quota(100), "volume disk0, project lab"],
   limit_near: [report({ sessions: { count: 80, max: 100 } }), "brick 2"],

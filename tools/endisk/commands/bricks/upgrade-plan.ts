@@ -41,6 +41,7 @@ const harmlessCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "copies_blocked",
   "code_blocked",
   "protection_moved",
+  "host_fenced",
   "mirror_names_differ",
   "mirror_last_copy",
 ]);
