@@ -145,6 +145,7 @@ async function plantSecrets(): Promise<Record<string, string | Buffer>> {
     loginLink: link,
     session: /^set-cookie: [^;]+/im.exec(welcome)![0],
     sessionKey: /^endisk-session-key: \S+/im.exec(welcome)![0],
+    clusterRecoveryKey: await a.sh("endisk secret recovery-key"),
     recoveryKey: /AGE-SECRET-KEY-1\w+/.exec(await a.sh("cat /root/recovery"))![0],
     accessToken: await a.sh("grep ^endisk-backup: /root/server/access-token.txt"),
     tlsKey,

@@ -97,7 +97,7 @@ test("the first machine creates the cluster, and a second call changes nothing",
   assert.match(text, /^Created a new cluster/m);
   assert.match(text, /^2 bricks run at 10.0.0.1\./m);
   assert.match(text, /https:\/\/10.0.0.1:3280\//);
-  assert.ok(text.includes(await a.sh("endisk secret recovery-key")));
+  assert.doesNotMatch(text, /endisk-recovery-/);
   assert.equal(await a.sh("grep -rlf /srv/disk1/cluster.secret /srv || true"), "");
   token = /endisk1-\S+/.exec(text)![0];
   const boots = async () => (await statusAt(a))!.bricks.map(({ uuid, boot }) => [uuid, boot]);

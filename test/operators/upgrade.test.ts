@@ -88,8 +88,8 @@ test("one machine goes back to the older package", async () => {
 test("once the upgrade is finished, no data disk has a key", async () => {
   await b.install(newPackage);
   await b.sh("endisk upgrade", patient);
-  const said = await a.sh("endisk upgrade --finish");
-  assert.ok(said.includes(await c.sh("endisk secret recovery-key")));
+  const said = await a.sh("script -qec 'endisk upgrade --finish' /dev/null");
+  assert.ok(said.includes(await c.sh("endisk secret recovery-key")), said);
   for (const machine of machines) {
     await machine.sh("while ls /srv/*/master.key; do sleep 1; done", patient);
     const keys = "cat /var/lib/endisk-keys/*/master.key /var/lib/endisk-keys/*/cluster.secret";

@@ -3,8 +3,9 @@ import { randomBytes } from "node:crypto";
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { qemuIo } from "../harness/run-tool-io.ts";
+import { qemuIo, runTool } from "../harness/run-tool-io.ts";
 
 /**
  * The only machine of a cluster is reinstalled, so no other brick can help. The second test goes on
@@ -25,20 +26,30 @@ function withKeyIn(text: string) {
   return { upArgs: ["--recovery-key-file", file] };
 }
 
-const problems = async () => (await cluster.status()).health.problems.map(({ code }) => code);
+async function isKeyUnseen(): Promise<boolean> {
+  const { problems } = (await cluster.status()).health;
+  return problems.some(({ code }) => code === "recovery_key_unseen");
+}
 
-test("the recovery key that END has printed last brings all volumes back", async () => {
+async function rotateAtTerminal(): Promise<string> {
+  const command = `'${endiskPath}' secret rotate --yes --data '${cluster.data}'`;
+  return (await runTool("script", ["-qec", command, "/dev/null"])).output;
+}
+
+test("the recovery key that END has shown last brings all volumes back", async () => {
   await cluster.start();
-  const first = cluster.lines.join("\n");
+  assert.doesNotMatch(cluster.lines.join("\n"), /endisk-recovery-/);
+  assert.equal(await isKeyUnseen(), false);
   const secret = { name: "secret", sizeBytes: 2 ** 20, copies: 1, encrypt: true };
   await cluster.callApi("POST /v1/volumes", secret);
   for (const name of ["plain", "secret"]) await qemuIo(cluster.url(1, name), "write -P 7 0 64k");
-  assert.ok(!(await problems()).includes("recovery_key_unseen"));
-  // A program that rotates the secret shows the new key to nobody.
-  await cluster.endisk("secret", "rotate", "--json");
-  assert.ok((await problems()).includes("recovery_key_unseen"));
-  const rotated = await cluster.endisk("secret", "rotate");
-  assert.ok(!(await problems()).includes("recovery_key_unseen"));
+  assert.equal(await isKeyUnseen(), true);
+  const first = await cluster.endisk("secret", "recovery-key");
+  assert.equal(await isKeyUnseen(), false);
+  assert.doesNotMatch(await cluster.endisk("secret", "rotate"), /endisk-recovery-/);
+  assert.equal(await isKeyUnseen(), true);
+  const rotated = await rotateAtTerminal();
+  assert.equal(await isKeyUnseen(), false, rotated);
   await reinstall();
   await assert.rejects(cluster.start(withKeyIn(first)), /the recovery key does not open/);
   await cluster.start(withKeyIn(rotated));

@@ -285,7 +285,8 @@ function clusterLosses(before: ClusterState, after: ClusterState): Loss[] {
     before[member] !== null && !isDeepStrictEqual(before[member], after[member]);
   return [
     hasAdmin(before) && !hasAdmin(after) && "no user is an admin until `endisk login` adds one",
-    isRotated && "the cluster's secret is replaced, and copies of it stop working",
+    isRotated &&
+      "the cluster's secret and recovery key are replaced, and copies of them stop working",
     ...revokedBetween(after, rotated).map((name) => `${name} is revoked`),
     isReplaced("discoveryChap") &&
       `the credentials for discovery are ${after.discoveryChap ? "replaced" : "removed"}`,

@@ -24,13 +24,21 @@ export function requireRecoveryKeys(text: string, subject: string): Buffer[] {
   throw new UsageError(`${subject} no recovery key, which is "endisk-recovery-" and 64 hex digits`);
 }
 
-export function recoveryKeyNotice(recoveryKey: string): string {
+/**
+ * What a command says once there is a new recovery key. It shows the key only at a terminal, since
+ * other output often ends in a log.
+ */
+export async function recoveryKeyNotice(fetchKey: () => Promise<string> | string): Promise<string> {
   const why = "The data disks need it if the systems of all machines are lost";
-  return `Keep this recovery key outside the cluster. ${why}:\n  ${recoveryKey}`;
+  return process.stdout.isTTY
+    ? `Keep this recovery key outside the cluster. ${why}:\n  ${await fetchKey()}`
+    : `Run \`endisk secret recovery-key\`, and keep the key outside the cluster. ${why}.`;
 }
 
 /** The notice for a cluster that was just created in the folder, and does not run yet. */
-export function firstRecoveryKeyNotice(folder: string, secret: Buffer): string {
-  if (secretFolderOf(folder) !== folder) noteRecoveryKeyShown(folder, secret);
-  return recoveryKeyNotice(recoveryKeyText(secret));
+export function firstRecoveryKeyNotice(folder: string, secret: Buffer): Promise<string> {
+  return recoveryKeyNotice(() => {
+    if (secretFolderOf(folder) !== folder) noteRecoveryKeyShown(folder, secret);
+    return recoveryKeyText(secret);
+  });
 }

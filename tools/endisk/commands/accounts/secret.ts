@@ -49,7 +49,7 @@ export function addSecret(endisk: Command): void {
         stopNoting();
         showProgress(null);
       });
-      const notice = options.json ? "" : recoveryKeyNotice(await askRecoveryKey(options));
+      const notice = options.json ? "" : await recoveryKeyNotice(() => askRecoveryKey(options));
       print(options, ended, () => `${rotatedText(begun, ended)}\n${notice}`);
     });
   withClusterOptions(

@@ -37,8 +37,10 @@ export function addInit(endisk: Command): void {
         const establish = () => establishIdentity(options);
         const { identity, secret } = await withStartSpace(dataFolder, log, establish);
         const created = `created cluster ${identity.clusterId} with brick 1 in ${dataFolder}`;
-        const text = () => `${created}\n${firstRecoveryKeyNotice(dataFolder, secret)}`;
-        process.stdout.write(`${given.json ? JSON.stringify(identity, null, 2) : text()}\n`);
+        const text = given.json
+          ? JSON.stringify(identity, null, 2)
+          : `${created}\n${await firstRecoveryKeyNotice(dataFolder, secret)}`;
+        process.stdout.write(`${text}\n`);
       } finally {
         pidFile.release();
       }

@@ -12,6 +12,7 @@ import { shellUnit } from "../../../linux/brick-units.ts";
 import { installedBricks } from "../../../linux/installed-bricks-io.ts";
 import { textAt } from "../../../linux/optional-files-io.ts";
 import { askLine } from "../../client/ask-line-io.ts";
+import { askRecoveryKey } from "../../client/cluster-recovery-key-io.ts";
 import type { JoinOptions } from "../../command-line/brick-options.ts";
 import { configurationPath } from "../../command-line/configuration.ts";
 import { failureOf } from "../../command-line/failure.ts";
@@ -378,8 +379,7 @@ async function sayResult(folders: readonly string[]): Promise<void> {
   if (machines > 2) sayLine("Next: endisk volume create NAME --size SIZE");
   if (machines > 1) return;
   await sayDashboard(data);
-  const { recoveryKey } = await ask({ data }, "GET /v1/secret/recovery-key");
-  sayLine(`\n${recoveryKeyNotice(recoveryKey)}`);
+  sayLine(`\n${await recoveryKeyNotice(() => askRecoveryKey({ data }))}`);
   const { token } = await ask({ data }, "POST /v1/join-tokens", firstToken);
   const join = port === defaultPorts.api ? host : api;
   sayLine(`\nOn each further machine, within an hour:\n  endisk setup FOLDER... --join ${join}`);

@@ -245,7 +245,8 @@ async function run(plan: UpPlan, supervisor: SupervisorLink): Promise<void> {
     say(
       `new cluster in ${resolve(plan.folder)}: ${counted(plan.brickCount, "brick")} of ${sizeText(capacityBytes)}`,
     );
-    for (const line of firstRecoveryKeyNotice(first, made.secret).split("\n")) say(line);
+    const notice = await firstRecoveryKeyNotice(first, made.secret);
+    for (const line of notice.split("\n")) say(line);
   } else {
     say(`cluster in ${resolve(plan.folder)}: ${counted(plan.brickCount, "brick")}`);
   }

@@ -4,6 +4,7 @@ import { hasFeature } from "../../../../brick/rpc/feature-level.ts";
 import { hostsReturnMs } from "../../../../control/node/volume-users.ts";
 import { bricksText } from "../../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { askRecoveryKey } from "../../client/cluster-recovery-key-io.ts";
 import { withExamples } from "../../command-line/help.ts";
 import { parseOption } from "../../command-line/options.ts";
 import { sayLine } from "../../command-line/output-io.ts";
@@ -51,8 +52,8 @@ export function addUpgrade(endisk: Command): void {
     const doKeysMove =
       hasFeature({ level }, "keysApart") && !hasFeature({ level: levelBefore }, "keysApart");
     if (doKeysMove && !options.json) {
-      const { recoveryKey } = await ask(options, "GET /v1/secret/recovery-key");
-      lines.push("The bricks move their keys off the data disks.", recoveryKeyNotice(recoveryKey));
+      const notice = await recoveryKeyNotice(() => askRecoveryKey(options));
+      lines.push("The bricks move their keys off the data disks.", notice);
     }
     print(options, finished, () => lines.join("\n"));
   });
