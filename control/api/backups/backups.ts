@@ -19,6 +19,7 @@ import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
+import { backupKey } from "../../health/concerns.ts";
 import { mappedBytes } from "../../node/brick-stats.ts";
 import { selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import { wrongLockLength } from "../../state/snapshots/snapshot-schema.ts";
@@ -216,6 +217,7 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
     const why = "its record is damaged, or has an unknown format version";
     throw new Refusal("conflict", `cannot restore backup ${request.backup}: ${why}`);
   }
+  warnOfDamage(admin, repository.name, backup);
   const original = originalOf(admin.state, chosen);
   // The new volume is encrypted like its original, or like the repository if there is none.
   const isEncrypted = original ? original.keyDomain !== undefined : repository.isEncrypted;
@@ -250,6 +252,15 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   const isKnown = own(admin.state.projects, project) !== undefined;
   const before = isKnown ? [] : [{ type: "createProject", name: project } as const];
   return (await createVolume(admin, { ...wanted, project }, encrypt, { before })).volume;
+}
+
+/** A damaged backup may be all that is left, so it can be restored. */
+function warnOfDamage({ deps, warnings }: Admin, name: string, id: string): void {
+  const found = deps.watch
+    .problemIndex()
+    .about({ backups: [backupKey(name, id)], backupsIn: [name] });
+  if (!found?.some(({ code }) => code === "backups_damaged")) return;
+  warnings.push(`this backup may be damaged: the last check of repository ${name} found damage`);
 }
 
 /** What was not asked for is as in the original. Other copies leave out the original's code. */

@@ -5,6 +5,7 @@ import { memoryKv } from "../../../brick/backup/testing/memory-kv.ts";
 import { LocalWorker } from "../../../brick/backup/worker/local-worker.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { warningsIn } from "../../../control/api/client/api-call.ts";
 import type { ResourceProblem } from "../../../control/api/resources/fields.ts";
 import { seedDefault } from "../engine/sim-bricks.ts";
 import { SimMachineClock } from "../platform/sim-clock.ts";
@@ -59,6 +60,14 @@ test("a backup that a check finds damaged is marked, and a later sound one is no
   assert.deepEqual(await marked(), [[true], [true], [true]]);
   await backUp();
   assert.deepEqual(await marked(), [[false, true], [false], [false]]);
+  const { items } = await cluster.api("GET /v1/backups", { repository });
+  const warned = [];
+  for (const [at, { id: backup }] of items.entries()) {
+    const fields = { backup, repository, as: `old${at}`, force: true };
+    const value = await cluster.api("POST /v1/backups/{backup}/restore", fields);
+    warned.push(/may be damaged/.test(warningsIn({ ok: true, value }).join()));
+  }
+  assert.deepEqual(warned, [false, true]);
 });
 
 test("while a brick is frozen, lists answer within 2 s and show it", async () => {
