@@ -65,6 +65,9 @@ async function open(place: string): Promise<void> {
 const rowOf = (table: string, name: string) =>
   page.locator(`table.${table} tbody tr`).filter({ has: page.locator("th", { hasText: name }) });
 
+/** These have no row: they show on the volume's page, in the dialog that restores, or on their mirror. */
+const rowless = /^(|snapshot schedule|backup of \w+|site oslo|certificate)$/;
+
 /** Where a resource of the planted cluster is shown. */
 function placeOf(resource: string) {
   const [, kind = "", name = ""] = /^(.*?)(?: (\S+))?$/.exec(resource)!;
@@ -80,7 +83,10 @@ function placeOf(resource: string) {
     receiver: () => ["/notifications", rowOf("access", name)] as const,
   };
   if (resource === "snapshot noon") return ["/volumes/disk0", rowOf("snapshots", name)] as const;
-  return places[kind as keyof typeof places]?.();
+  if (resource === "backup schedule") {
+    return ["/backups", page.locator("tr", { hasText: "To offsite, every" })] as const;
+  }
+  return places[kind as keyof typeof places]();
 }
 
 const serious = (Object.keys(plantedProblems) as ProblemCode[]).filter(
@@ -89,16 +95,7 @@ const serious = (Object.keys(plantedProblems) as ProblemCode[]).filter(
 
 /** The page treats all codes alike, so the gate takes enough to reach each kind of row. */
 const codes = sized<readonly ProblemCode[]>({
-  gate: [
-    "brick_down",
-    "disk_failing",
-    "data_lost",
-    "journals_short",
-    "repository_altered",
-    "mirror_packet_loss",
-    "quota_near",
-    "receiver_failing",
-  ],
+  gate: ["health_unknown", "brick_down", "mirror_packet_loss", "receiver_failing"],
   release: serious,
 });
 
@@ -107,8 +104,8 @@ test("each row that a problem concerns shows it, and nothing green", async () =>
     await planted(code);
     const rows = plantedProblems[code][1]
       .split(", ")
-      .map(placeOf)
-      .filter((row) => row !== undefined);
+      .filter((resource) => !rowless.test(resource))
+      .map(placeOf);
     for (const [place, some] of Map.groupBy(rows, ([path]) => path)) {
       await open(place);
       for (const [, row] of some) {
@@ -127,6 +124,7 @@ test("a volume's page shows its problems, and promises nothing that it cannot ke
   await planted("brick_down");
   await page.locator(".notice.warning", { hasText: "Brick 3 is down." }).waitFor();
   assert.equal(await promise.count(), 0);
+  await page.getByText("no running brick fails").waitFor();
   await planted("data_unreachable");
   await page.locator(".tag.critical", { hasText: "Unavailable" }).waitFor();
   await planted("too_few_bricks");
@@ -154,6 +152,31 @@ test("damaged backups are not called fresh, and are marked when one is chosen", 
   await page.getByRole("button", { name: "Restore", exact: true }).click();
   await page.getByRole("dialog").locator(".problem").waitFor();
   assert.match(await page.getByRole("combobox", { name: "Backup" }).innerText(), /may be damaged/);
+});
+
+test("on a single brick, a restore does not ask for two copies", async () => {
+  const facts = furnishedInput();
+  const live = await show(facts);
+  const alone = { ...live, bricks: { 1: live.bricks[1]! }, volumes: {} };
+  server.show({ ...sampleCluster(), live: alone });
+  await open("/backups");
+  await page.getByRole("button", { name: "More for offsite" }).click();
+  await page.getByRole("button", { name: /^Restore/ }).click();
+  assert.ok(await page.getByRole("radio", { name: /^1 copy/ }).isChecked());
+});
+
+test("a list shows problems although each reply comes after the next request", async (t) => {
+  const held: (() => Promise<void>)[] = [];
+  const mirrors = /\/v1\/mirrors/;
+  await page.route(mirrors, (route) => void held.push(() => route.fallback()));
+  t.after(() => page.unroute(mirrors));
+  const live = await planted("mirror_failing");
+  await Promise.all([page.waitForRequest(mirrors), open("/mirrors")]);
+  const again = page.waitForRequest(mirrors);
+  server.show({ ...sampleCluster(), live: { ...live, at: new Date(0).toISOString() } });
+  await again;
+  await held[0]!();
+  await rowOf("mirrors", "db").getByText("Oslo is full").waitFor();
 });
 
 test("what could not be loaded is unknown, and never none", async (t) => {

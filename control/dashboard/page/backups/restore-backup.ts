@@ -54,7 +54,11 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
   const [chosen, choose] = useState(newestOf(backups, backups[0]!.volume));
   const [name, setName] = useState<string | null>(null);
   const [isOwned, setOwned] = useState(true);
-  const [form, setForm] = useState<ColdData | null>(null);
+  // Without its original a volume would get 2 copies, which a single brick cannot keep.
+  const isAlone = portalsOf(live).length === 1 && !Object.hasOwn(live.volumes, chosen.volume);
+  const [form, setForm] = useState<ColdData | null>(
+    isAlone ? { copies: 1, compress: false } : null,
+  );
   const id = useId();
   const bricks = portalsOf(live).filter(({ status }) => status === "up").length;
   const names = [...new Set(backups.map(({ volume }) => volume))].sort();

@@ -32,8 +32,8 @@ export function useList<Name extends ListRoute>(
     const turn = ++turns.asked;
     let timer = 0;
     api(route, ...([fields] as FieldsOf<Name>)).then((reply) => {
-      // A failure may take longer than `version` lasts, so it counts despite a newer request.
-      if (reply.ok ? turn !== turns.asked : turn < turns.answered) return;
+      // While a brick is frozen, every reply may come after the next request. It still counts.
+      if (turn < turns.answered) return;
       turns.answered = turn;
       const fault = reply.ok || finalCodes.includes(reply.fault.code) ? null : reply.fault;
       noteLoad(turns, fault);

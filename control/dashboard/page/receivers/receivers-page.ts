@@ -10,6 +10,7 @@ import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
 import { tag } from "../parts/notice.ts";
+import { problemMark } from "../parts/problems.ts";
 import { sentence } from "../text/words.ts";
 import { AddReceiver, kindTexts } from "./add-receiver.ts";
 
@@ -27,14 +28,15 @@ export function ReceiversPage() {
     onClose();
     setChanges(changes + 1);
   };
-  const row = ({ name, kind, mail, fault }: Receiver) => {
+  const row = (receiver: Receiver) => {
+    const { name, kind, mail, fault } = receiver;
     const items = [
       { text: "Test", act: () => show({ verb: "test", name }) },
       { text: "Remove", isDanger: true, act: () => show({ verb: "remove", name }) },
     ];
     return html`<tr key=${name}><th scope="row">${name}</th>
       <td>${kindTexts[kind]}${mail && ` to ${mail.to.join(", ")}`}</td>
-      <td>${fault ? [tag("warning", "Failing"), " ", sentence(fault)] : "No failures"}</td>
+      <td>${fault ? [tag("warning", "Failing"), " ", sentence(fault)] : (problemMark(receiver) ?? "No failures")}</td>
       <td><${Menu} isSmall label=${`More for ${name}`} items=${items} /></td></tr>`;
   };
   const question = ({ verb, name }: { verb: "test" | "remove"; name: string }) =>

@@ -16,11 +16,15 @@ export function protectionOf(copies: number, failuresMax: number): string {
 }
 
 /** Problems that leave all copies in place, although one more failure may stop the volume. */
-const thinCodes = ["no_leader", "quorum_thin", "shards_degraded"];
+const thinCodes = ["quorum_thin", "shards_degraded"];
 
 /** The same for a volume as it is now. It promises nothing while copies or votes are short. */
 export function protectionNow(volume: Volume, failuresMax: number): string {
-  const isWhole = volume.condition === "ok" || volume.condition === "out_of_space";
-  const isSure = isWhole && !thinCodes.some((code) => hasProblem(volume, code));
-  return isSure ? protectionOf(volume.copiesMade, failuresMax) : "its problems are solved first";
+  const { condition, copiesMade } = volume;
+  if (condition === "data_lost" || condition === "unavailable" || hasProblem(volume, "no_leader")) {
+    return "its problems are solved first";
+  }
+  const isThin =
+    condition === "under_replicated" || thinCodes.some((code) => hasProblem(volume, code));
+  return isThin ? "no running brick fails" : protectionOf(copiesMade, failuresMax);
 }
