@@ -4,6 +4,7 @@ import { type FeatureLevels, levelRefusal, ownLevels } from "../brick/rpc/featur
 import type { BrickNumber } from "../brick/sizes.ts";
 import type { Bootstrap, ControlOptions } from "./control-options.ts";
 import { Leadership } from "./leader.ts";
+import { dateSlackMs } from "./membership/cluster-clock.ts";
 import { Expulsion } from "./membership/expulsion.ts";
 import { type KeepaliveAnswer, keepaliveMessage } from "./membership/keepalive.ts";
 import { KeepaliveSender } from "./membership/keepalive-sender.ts";
@@ -60,6 +61,8 @@ export class Control {
    */
   isOutOfService = false;
   readonly #lease = noLease();
+  /** The cluster's date minus this brick's clock, by the last lease that had one. */
+  #dateOffsetMs: number | null = null;
   readonly #openedMs: number;
   readonly #proposals: Proposals;
   readonly #submitter: Submitter;
@@ -223,6 +226,21 @@ export class Control {
 
   leaseValid(nowMs: number): boolean {
     return !this.#closed && isLeaseValid(this.#lease, nowMs);
+  }
+
+  /**
+   * The cluster's date, by which credentials expire. A brick without a lease cannot tell which
+   * clock is right, so it takes the latest date that it knows.
+   */
+  dateMs(): number {
+    const { clock } = this.#options.platform;
+    const [nowMs, ownMs] = [clock.nowMs(), clock.wallMs()];
+    const heardMs =
+      this.#dateOffsetMs === null
+        ? Math.max(ownMs, this.state().wallTimeMs)
+        : Math.floor(nowMs + this.#dateOffsetMs);
+    if (Math.abs(heardMs - ownMs) <= dateSlackMs) return ownMs;
+    return this.leaseValid(nowMs) ? heardMs : Math.max(heardMs, ownMs);
   }
 
   /** How long this brick has been without a lease; 0 if it has one. */
@@ -535,6 +553,7 @@ export class Control {
     this.#refusal = "";
     // This brick is a member again. If it is declared lost again, it must discard replicas anew.
     this.#discarded = false;
+    if (answer.dateMs !== undefined) this.#dateOffsetMs = answer.dateMs - answer.sentMs;
     this.#stored.noteLease(answer.stateVersion, answer.storedIndex);
     this.#options.map.keepReadersOf(this.#stored.older);
     const isLonger = takeGrant(this.#lease, answer, this.state().version);

@@ -271,8 +271,10 @@ export class Leadership {
       const pending = this.#pending;
       this.#pending = [];
       const { ok } = await this.#deps.raft().readBarrier();
+      const dateMs = this.dateMs();
       for (const { from, keepalive, answer } of pending) {
-        answer(this.#leaseFor(from, keepalive, ok && !this.#ended));
+        const lease = this.#leaseFor(from, keepalive, ok && !this.#ended);
+        answer(lease.type === "lease" && dateMs !== null ? { ...lease, dateMs } : lease);
       }
       const isLarge = this.#tracker.heard.size > smallClusterBricksMax;
       if (isLarge) await pauseFor(this.#deps.platform.clock, gatherMs);

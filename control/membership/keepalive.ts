@@ -88,6 +88,8 @@ const answer = z.discriminatedUnion("type", [
     stateVersion: counter,
     /** All replicas of the shards that the brick leads have Raft's log up to here. */
     storedIndex: counter.optional(),
+    /** The cluster's date, if the leader knows it. */
+    dateMs: z.number().optional(),
     /** Shards whose primary this brick must stop being, each with the view that this applies to. */
     release: z.array(z.object({ shard: counter, view: counter })).max(shardsMax),
   }),

@@ -97,8 +97,9 @@ export class Admin {
     return secretInForce(this.node.secrets, this.state);
   }
 
+  /** The cluster's date, which one brick's wrong clock does not change. */
   wallMs(): number {
-    return this.node.platform.clock.wallMs();
+    return this.node.control.dateMs();
   }
 
   /**

@@ -32,6 +32,7 @@ export function standIn(node: BrickNode, trial: Trial): BrickNode {
       state: () => trial.state(),
       loggedState: () => trial.states?.after ?? control.loggedState(),
       events: () => trial.events,
+      dateMs: () => control.dateMs(),
       submit: async (command, by) => trial.submit(command, by),
     }),
     calls: only(calls, [], {

@@ -230,7 +230,7 @@ class HttpApi {
     const { node, isOurName } = this.#options;
     return callerOf(facts, {
       accounts: node.control.loggedState().accounts,
-      nowMs: node.platform.clock.wallMs(),
+      nowMs: node.control.dateMs(),
       isOurName,
       cookieName: this.#cookieName(facts),
     });
@@ -239,8 +239,8 @@ class HttpApi {
   /** Renews the session, at most every `noteSessionAfterMs`, because that takes a Raft command. */
   #noteUse({ session, by }: Caller): void {
     if (session === null || this.#noting.has(session.hash)) return;
-    const { control, platform } = this.#options.node;
-    const nowMs = platform.clock.wallMs();
+    const { control } = this.#options.node;
+    const nowMs = control.dateMs();
     const usedMs = control.loggedState().accounts.sessions[session.hash]!.usedMs;
     if (nowMs - usedMs < noteSessionAfterMs) return;
     const { hash } = session;

@@ -155,6 +155,16 @@ test("an operator can neither end a lock nor lower the copies that it protects",
   await must(operator("POST /v1/volumes/{name}/set", { name: "red", copies: 1 }));
 });
 
+test("a token expires by the cluster's date, whatever the brick's clock says", async (t) => {
+  const { stub, as } = await serve(t);
+  const { token } = await must(as("admin")("POST /v1/api-tokens", { name: "ci", days: 1 }));
+  stub.skewMs = 2 * 86_400_000;
+  await must(as(token)("GET /v1/session"));
+  stub.wallMs += 86_400_000;
+  stub.skewMs = -86_400_000;
+  assert.equal((await as(token)("GET /v1/session")).ok, false);
+});
+
 test("what a token makes is listed with its maker, expires with it, and ends with it", async (t) => {
   const { stub, as } = await serve(t);
   const admin = as("admin");

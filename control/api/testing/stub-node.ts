@@ -12,6 +12,8 @@ export class StubNode {
   readonly submitted: { command: Command; by: string | undefined }[] = [];
   readonly audited: AuditDraft[] = [];
   wallMs = 1_790_000_000_000;
+  /** How far the brick's own date is ahead of the cluster's. */
+  skewMs = 0;
   hasQuorum = true;
   /** Runs before each command is applied. */
   beforeSubmit = async () => {};
@@ -29,6 +31,7 @@ export class StubNode {
       leader: () => 1,
       peers: () => new Map(),
       members: () => ({ voters: [1] }),
+      dateMs: () => this.wallMs,
       leaseValid: () => this.hasQuorum,
       refresh: async () => {
         if (this.hasQuorum) this.#older = null;
@@ -41,7 +44,8 @@ export class StubNode {
       },
     };
     const calls = { request: async () => null };
-    const platform = { clock: { nowMs: () => 0, wallMs: () => this.wallMs }, log: () => {} };
+    const clock = { nowMs: () => 0, wallMs: () => this.wallMs + this.skewMs };
+    const platform = { clock, log: () => {} };
     const store = { superblock: { clusterId: "0123456789abcdef".repeat(2) } };
     const auditLog = { record: async (draft: AuditDraft) => void this.audited.push(draft) };
     const secrets = memorySecrets();

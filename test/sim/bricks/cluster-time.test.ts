@@ -88,6 +88,27 @@ test("a snapshot's age does not go by the wrong date of the brick that is asked"
   assert.equal(await olderThan(86_400), 0);
 });
 
+test("a brick with a slow clock refuses an expired link, even if it leads or is alone", async () => {
+  const cluster = await SimCluster.start();
+  const { leader, voter, asked } = rolesIn(cluster);
+  const made = await cluster.api("POST /v1/login-links", { minutes: 1 });
+  const code = made.links[0]!.split("#")[1]!;
+  const refuses = async (brick: number) => {
+    const user = { code, name: "eve", password: "a long and rare password" };
+    const reply = await cluster.at(brick).ask("POST /v1/session/first", user);
+    assert.match(JSON.stringify(reply), /has expired/);
+  };
+  for (const slow of [leader, asked]) {
+    for (const brick of cluster.bricks)
+      cluster.world.machine(brick).clock.wallSkewMs = brick === slow ? 0 : hourMs;
+    await cluster.run(3000);
+    await refuses(slow);
+  }
+  for (const brick of [leader, voter]) cluster.crash(brick);
+  await cluster.world.runFor(10_000);
+  await refuses(asked);
+});
+
 test("a fast leader gains nothing while a voter is down, and a restarted voter stalls nothing", async () => {
   const cluster = await SimCluster.start();
   const { leader, voter, asked } = rolesIn(cluster);

@@ -98,6 +98,7 @@ function nodeWith(state: ClusterState): BrickNode {
     events: () => emptyEventLog,
     leader: () => 1,
     leaseValid: () => true,
+    dateMs: () => wallMs,
     timing: defaultTiming,
   };
   const clock = { nowMs: () => 0, wallMs: () => wallMs };
