@@ -21,6 +21,7 @@ import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import { backupKey } from "../../health/concerns.ts";
 import { mappedBytes } from "../../node/brick-stats.ts";
+import { projectCreation } from "../../state/projects/project-commands.ts";
 import { selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import { wrongLockLength } from "../../state/snapshots/snapshot-schema.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -250,7 +251,7 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
     throw new Refusal("conflict", message);
   }
   const isKnown = own(admin.state.projects, project) !== undefined;
-  const before = isKnown ? [] : [{ type: "createProject", name: project } as const];
+  const before = isKnown ? [] : [projectCreation(admin.state, { name: project })];
   return (await createVolume(admin, { ...wanted, project }, encrypt, { before })).volume;
 }
 

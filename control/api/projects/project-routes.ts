@@ -1,7 +1,7 @@
 import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { contributedBytes, limitsOf, quotaOf } from "../../../brick/cluster/records/projects.ts";
-import { projectSettings } from "../../state/projects/project-commands.ts";
+import { projectCreation, projectSettings } from "../../state/projects/project-commands.ts";
 import { noUsage, usageByProject } from "../../state/projects/project-quotas.ts";
 import { projectName as name } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -30,7 +30,7 @@ export const projectRoutes = {
     input: settings,
     reply: project,
     act: async (admin, input) => {
-      await admin.submit({ type: "createProject", ...input });
+      await admin.submit(projectCreation(admin.state, input));
       return showProject(admin, input);
     },
   }),

@@ -80,7 +80,12 @@ export const projectSettings = {
 };
 
 export const projectCommands = {
-  createProject: addingCommand(createProject, { name: projectName, ...projectSettings }),
+  createProject: addingCommand(createProject, {
+    name: projectName,
+    /** The project records the date of its creation. */
+    isDated: z.literal(true).optional(),
+    ...projectSettings,
+  }),
   /** A quota may be set below what the project has. */
   changeProject: plainCommand(changeProject, { name: projectName, ...projectSettings }),
   deleteProject: plainCommand(deleteProject, { name: projectName }),
@@ -95,6 +100,15 @@ export const projectCommands = {
 };
 type CommandOf<Type> = CommandIn<typeof projectCommands, Type>;
 
+/** The command that creates a project, in the form that the cluster's feature level allows. */
+export function projectCreation(
+  state: ClusterState,
+  settings: Omit<CommandOf<"createProject">, "type" | "isDated">,
+): CommandOf<"createProject"> {
+  const date = hasFeature(state, "datedProjects") && ({ isDated: true } as const);
+  return { type: "createProject", ...settings, ...date };
+}
+
 function createProject(state: ClusterState, command: CommandOf<"createProject">): Applied {
   const { name } = command;
   const [known, project] = [own(state.projects, name), withSettings({ name }, command)];
@@ -102,7 +116,7 @@ function createProject(state: ClusterState, command: CommandOf<"createProject">)
     const code = isDeepStrictEqual(withSettings({ name }, known), project) ? "no_change" : "taken";
     return refuse(state, code, `cannot create project ${name}: it exists; choose another name`);
   }
-  const date = hasFeature(state, "datedProjects") && { createdMs: state.wallTimeMs };
+  const date = command.isDated && { createdMs: state.wallTimeMs };
   return withContributions(state, { ...project, ...date });
 }
 

@@ -51,7 +51,6 @@ class Lab extends SnapshotScene {
 
 test("bricks earn quota and bandwidth at once, and stop when they are taken away", () => {
   const cluster = new Lab({ usedBytesMax: GiB, bytesPerSecondMax: 10 * MiB });
-  const { createdMs } = cluster.lab;
   cluster.set({ bricks: [2, 3, 3], credit: 0.5, bytesPerSecondPerTiB: 20 * MiB });
   assert.equal(quotaOf(cluster.lab), TiB + GiB);
   assert.equal(limitsOf(cluster.lab)?.bytesPerSecond, 50 * MiB);
@@ -62,7 +61,7 @@ test("bricks earn quota and bandwidth at once, and stop when they are taken away
   assert.equal(quotaOf(cluster.lab), 0);
   assert.equal(limitsOf(cluster.lab)?.bytesPerSecond, 8 * MiB);
   cluster.set({ credit: null, bytesPerSecondPerTiB: null });
-  assert.deepEqual(cluster.lab, { name, createdMs });
+  assert.deepEqual(cluster.lab, { name });
 });
 
 test("a brick earns for one project only, and must exist", () => {
