@@ -145,7 +145,7 @@ test("each resource that a GET answers with carries its problems, unless none ca
   assert.deepEqual(new Set(answered), new Set([...Object.keys(resourceKinds), ...unconcerned]));
 });
 
-/** Adds volumes, each with a snapshot, schedules and a backup. `reads` counts uses of their fields. */
+/** Adds volumes with a snapshot, schedules and a backup. `reads` counts uses of their fields. */
 function largeInput(count: number, reads = { count: 0 }): HealthInput {
   const well = furnishedInput();
   const { state } = well;

@@ -65,7 +65,7 @@ async function open(place: string): Promise<void> {
 const rowOf = (table: string, name: string) =>
   page.locator(`table.${table} tbody tr`).filter({ has: page.locator("th", { hasText: name }) });
 
-/** These have no row: they show on the volume's page, in the dialog that restores, or on their mirror. */
+/** These have no row. They show on the volume's page, in the restore dialog, or on a mirror. */
 const rowless = /^(|snapshot schedule|backup of \w+|site oslo|certificate)$/;
 
 /** Where a resource of the planted cluster is shown. */

@@ -111,8 +111,8 @@ const leasing = inFile("test/sim/rules/lease.test.ts", [
   {
     name: "a Raft leader renews leases without asking its quorum",
     file: "control/leader.ts",
-    text: "        const { ok } = await this.#deps.raft().readBarrier();\n        for",
-    instead: "        const ok = true;\n        for",
+    text: "const { ok } = await this.#deps.raft().readBarrier();\n      const dateMs",
+    instead: "const ok = true;\n      const dateMs",
     scenario: "a deposed Raft leader renews no lease, not even its own",
   },
   {

@@ -157,8 +157,8 @@ export const selectorMutants: readonly Mutant[] = [
     {
       name: "a restored volume goes to a stranger's project of the same name",
       file: "control/api/backups/backups.ts",
-      text: "clusterId === state.clusterId ||",
-      instead: "true ||",
+      text: 'if (clusterId !== state.clusterId) {\n    return "the backup is from',
+      instead: 'if (false) {\n    return "the backup is from',
       scenario: "a restore creates a missing project, and gives no data to one that may be another",
     },
     {

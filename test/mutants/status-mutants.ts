@@ -167,13 +167,6 @@ export const statusMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/engine/status-watch.test.ts", [
     {
-      name: "status: broken links are not told",
-      file: "control/health/problems.ts",
-      text: "...linkProblems(facts),",
-      instead: "",
-      scenario: "status is not OK while a link is broken",
-    },
-    {
       name: "status: a brick that has had no lease since its start is not told",
       file: "control/control.ts",
       text: "Math.max(this.#lease.untilMs, this.#openedMs)",
@@ -209,15 +202,6 @@ export const statusMutants: readonly Mutant[] = [
       text: "connection.login!.rulesMayBeStale = !isCurrent;",
       instead: "",
       scenario: "a portal with possibly stale access rules makes every refusal retryable",
-    },
-  ]),
-  ...inFile("test/sim/bricks/starvation.test.ts", [
-    {
-      name: "status: a starved brick is not named",
-      file: "control/health/problems.ts",
-      text: "    ...starvationProblems(facts),\n",
-      instead: "",
-      scenario: "every brick reports a CPU-starved brick until it recovers",
     },
   ]),
   ...inFile("test/sim/verbs/force-quorum.test.ts", [

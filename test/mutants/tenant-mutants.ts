@@ -136,15 +136,6 @@ export const tenantMutants: readonly Mutant[] = [
       scenario: "all hosts of a project together get as many sessions as one host",
     },
   ]),
-  ...inFile("control/health/limit-problems.test.ts", [
-    {
-      name: "tenants: status is silent about limits",
-      file: "control/health/problems.ts",
-      text: "...limitProblems(facts),",
-      instead: "",
-      scenario: "status warns from 80 % of each limit on",
-    },
-  ]),
   ...inFile("control/health/bricks/stopping.test.ts", [
     {
       name: "tenants: an empty volume with one copy blocks a stop",

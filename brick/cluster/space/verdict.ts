@@ -22,7 +22,7 @@ export type Verdict =
 
 type Writer = { readonly copies: number; readonly degradedWrites: boolean };
 
-/** On a full cluster a verdict looks at all volumes and snapshots, and status asks for each volume. */
+/** On a full cluster a verdict reads all volumes and snapshots, and status asks once a volume. */
 const verdicts = new WeakMap<ClusterState, Verdict[]>();
 
 /** What happens to a write of new data to this volume, as far as space decides it. */

@@ -28,7 +28,7 @@ import type { Activity, AllStats } from "./views.ts";
 /** How long the bricks' answers are reused, however many dashboards are open. */
 const cacheMs = 1000;
 /**
- * Finding the problems takes about 3 µs for each volume and snapshot, on a thread that serves hosts.
+ * Finding the problems takes about 3 µs a volume or snapshot, on the thread that serves hosts.
  * So a large cluster reuses them for a while after a change, which keeps that near 3 % of the time.
  */
 const reuseMsPerRecord = 0.1;
