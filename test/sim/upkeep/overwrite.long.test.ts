@@ -64,11 +64,16 @@ test("a nearly full cluster accepts overwrites of a volume that always has a sna
   await host.verify();
 });
 
-test("a nearly full cluster accepts overwrites although the journal would not fit", async () => {
+test("overwrites for which the journal leaves no space are refused, until it is turned off", async () => {
   const { cluster, host } = await startSmall();
   await host.append(host.blocksFor(0.68));
   const rule = { windowSeconds: 3600, everySeconds: 1 };
   await cluster.api("POST /v1/volumes/{name}/journal", { name: volumeName, ...rule });
+  await cluster.run(2000);
+  const all = { first: 0, count: host.filledCount };
+  assert.ok((await host.complete(host.fill(all))) < all.count);
+  assert.equal(host.outcomes.get("no_space"), 1);
+  await cluster.api("POST /v1/volumes/{name}/journal", { name: volumeName, now: true });
   await host.overwrite(host.filledCount, 8);
   await host.verify();
 });
