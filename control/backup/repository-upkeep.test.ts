@@ -25,6 +25,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   } as Platform;
   const workers = new Workers(platform);
   const prunedHours: number[] = [];
+  const checkedFrom: number[] = [];
   const serving = workerBrickOf(scene.state, scene.state.repositories.offsite!)!;
   let isDown = true;
   const answer = async <Value>(value: Value): Promise<Value> => {
@@ -49,7 +50,10 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
             prunedHours.push(Math.floor(time.nowMs / hourMs));
             return answer({ freedBytes: 0, laterBytes: 0 });
           },
-          verify: () => answer({ readBytes: 0, checked: [], damaged: [{ backup: "5c" } as never] }),
+          verify(_access, _share, from) {
+            checkedFrom.push(from!);
+            return answer({ readBytes: 0, checked: [], damaged: [{ backup: "5c" } as never] });
+          },
         },
       }),
   );
@@ -72,6 +76,8 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
   setBackMs = 1000 * hourMs;
   await sleep(1);
   assert.equal(prunedHours.at(-1), 75, "a last run in the future does not stop the upkeep");
+  const percents = checkedFrom.map((from) => Math.round(100 * (from - checkedFrom[0]! + 1)) % 100);
+  assert.deepEqual(percents, [0, 0, 1, 2, 3], "each check goes on where the last one has ended");
   workers.stop();
   await sleep(50);
   assert.equal(prunedHours.length, 5);

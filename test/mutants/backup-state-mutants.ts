@@ -74,4 +74,31 @@ export const backupStateMutants: readonly Mutant[] = [
       scenario: "a backup runs once, even if the cluster state is slow to record its completion",
     },
   ]),
+  ...inFile("control/backup/repository-upkeep.test.ts", [
+    {
+      name: "each daily check reads the same share",
+      file: "control/backup/missing-backups.ts",
+      text: "checkedTo: (from + share) % 1,",
+      instead: "checkedTo: from,",
+      scenario: "a repository is pruned and verified daily, with a retry an hour after a failure",
+    },
+  ]),
+  ...inFile("brick/backup/worker/local-worker.test.ts", [
+    {
+      name: "a check draws its share at random",
+      file: "brick/backup/worker/local-worker.ts",
+      text: "const turn = 1 - from;",
+      instead: "const turn = random(1)[0]! / 256;",
+      scenario: "checks of consecutive shares read all data, and each block once",
+    },
+  ]),
+  ...inFile("test/sim/backups/backups.test.ts", [
+    {
+      name: "a backup builds on its base after an accepted loss",
+      file: "control/state/bricks/brick-commands.ts",
+      text: "command.acceptLoss ? withoutBackupBases(checked)",
+      instead: "false ? withoutBackupBases(checked)",
+      scenario: "after an accepted loss, one backup reads everything, also if a run was under way",
+    },
+  ]),
 ];

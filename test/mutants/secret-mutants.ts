@@ -148,4 +148,30 @@ export const secretMutants: readonly Mutant[] = [
       scenario: "a leader whose clock jumps ahead does not end a snapshot lock",
     },
   ]),
+  ...inFile("tools/endisk/keys/locked-folder.slow.test.ts", [
+    {
+      name: "a new brick stores its secret on its data disk",
+      file: "tools/endisk/keys/locked-folder-io.ts",
+      text: 'if (hasFeature({ level }, "keysApart")) {',
+      instead: "if (false) {",
+      scenario:
+        "a new brick's keys never lie in its data folder, unless an older build may need them",
+    },
+    {
+      name: "a removed brick keeps its keys",
+      file: "tools/endisk/keys/locked-folder-io.ts",
+      text: "if (this.#isDestroyed) return;",
+      instead: "if (!this.#isDestroyed) return;",
+      scenario: "nothing opens the folder of a removed brick, not even on its machine",
+    },
+  ]),
+  ...inFile("tools/endisk/server/authority.test.ts", [
+    {
+      name: "every local user gets in at a loopback portal",
+      file: "tools/endisk/server/authority.ts",
+      text: "this.#parts.loopback && isOwner",
+      instead: "this.#parts.loopback",
+      scenario: "another local user is a stranger at a loopback portal, also with a secret",
+    },
+  ]),
 ];

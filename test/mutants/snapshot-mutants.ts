@@ -144,4 +144,14 @@ export const snapshotMutants: readonly Mutant[] = [
       scenario: "a locked backup expires only once the store, the cluster and its age agree",
     },
   ]),
+  ...inFile("test/sim/snapshots/kept-history.test.ts", [
+    {
+      name: "history: a lack of space shortens journals",
+      file: "control/snapshots.ts",
+      text: "const nowMs = this.#deps.timeMs();\n    const uuids = some.filter(",
+      instead:
+        'const nowMs = this.#deps.timeMs();\n    if (areBricksFull(state, 2)) this.#deps.decide({ type: "trimJournals", uuids: some, beforeMs: nowMs });\n    const uuids = some.filter(',
+      scenario: "an overwrite of a whole volume in a cluster that is 42 % full can be undone",
+    },
+  ]),
 ];

@@ -233,3 +233,21 @@ test("a locked backup expires only once the store, the cluster and its age agree
     assert.equal((await listBackups(repository)).length, leftCount, what);
   }
 });
+
+test("checks of consecutive shares read all data, and each block once", async () => {
+  const scene = new BackupScene();
+  const repository = await scene.create(true);
+  for (let number = 1; number <= 12; number += 1) {
+    const volume = new MemoryVolume(number, MiB);
+    volume.writeRandom(0);
+    const source = volume.snapshot().since(null);
+    await backUpVolume(scene.deps(repository), scene.about(volume), source, null);
+  }
+  const { worker, access } = workerOn(scene.store, scene.clock, scene);
+  const { readBytes } = await worker.verify(access, 1);
+  let unreadBytes = readBytes;
+  for (let at = 0; at < 8; at += 1) {
+    unreadBytes -= (await worker.verify(access, 1 / 8, at / 8)).readBytes;
+  }
+  assert.deepEqual([readBytes > 0, unreadBytes], [true, 0]);
+});
