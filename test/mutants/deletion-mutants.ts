@@ -171,4 +171,20 @@ export const deletionMutants: readonly Mutant[] = [
         "an initiator port that used a deleted volume cannot log in to a new one of that name",
     },
   ]),
+  ...inFile("control/state/hosts/holder-commands.test.ts", [
+    {
+      name: "holders: later fences evict one that keeps a session out",
+      file: "control/state/hosts/orphans.ts",
+      text: "orphans.filter((orphan) => isEvictable(state, orphan))",
+      instead: "orphans",
+      scenario: "no number of later fences lets a session in, and only those of revoked secrets go",
+    },
+    {
+      name: "holders: changes of a LUN add fences without limit",
+      file: "control/state/hosts/holder-fences.ts",
+      text: "shareRefusal(state, old) !== null",
+      instead: "false",
+      scenario: "fenced sessions count towards the limit on holders, also those of a changed LUN",
+    },
+  ]),
 ];

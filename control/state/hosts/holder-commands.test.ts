@@ -6,7 +6,7 @@ import { limits, limitsOfEach } from "../limits/limits.ts";
 import { deletion, TestCluster, uuid } from "../testing/test-cluster.ts";
 import { fencedHosts } from "./fenced-hosts.ts";
 import { holderRefusal, type SessionChange } from "./holder-commands.ts";
-import { isOrphaned } from "./orphans.ts";
+import { isOrphaned, orphansMax } from "./orphans.ts";
 
 const host = "iqn.2026-11.example:host";
 /** Two sessions of Linux, which keeps an ISID while it reconnects. */
@@ -211,4 +211,47 @@ test("the hosts of one volume, of a project or of none get only their share of t
   assert.match(flood("b", 2, "lab"), /^2: the share .* for project lab is reached/);
   assert.match(flood("c", 3), /^7: the share .* for hosts without a project/);
   assert.match(flood("d", 4, "shop"), /^5: the share .* for project shop/);
+});
+
+test("no number of later fences lets a session in, and only those of revoked secrets go", () => {
+  const scene = new Scene();
+  const ports = Array.from({ length: 256 }, (_, at) => `${host},i,0x00023d00${1000 + at}`);
+  const hold = (name: string, id: string) => {
+    const changes = ports.map((port) => ({ uuid: id, port, name, is: "open" as const }));
+    scene.ok({ type: "noteSessions", by: { brick: 1, boot: 1 }, changes });
+  };
+  scene.allow(1);
+  scene.note(3, first, "open");
+  scene.ok(shrink);
+  const names = Array.from({ length: orphansMax / ports.length + 1 }, (_, at) => `v${at}`);
+  for (const [at, name] of names.entries()) {
+    scene.create(name, uuid(at));
+    const secret = { sealed: "ab", fingerprint: uuid(at) };
+    scene.ok({ type: "allowVolume", name, initiator: host, lun: null, secret });
+    hold(name, uuid(at));
+    scene.ok({ type: "denyVolume", name, initiator: host });
+  }
+  assert.deepEqual([scene.isBarred(first), scene.state.orphans.length], [true, orphansMax + 1]);
+  for (const [at, name] of names.entries()) {
+    scene.create(`${name}-open`, uuid(200 + at));
+    hold(`${name}-open`, uuid(200 + at));
+    scene.ok(deletion(uuid(200 + at)));
+  }
+  scene.create("v0-open", uuid(300));
+  assert.ok(scene.isBarred(first) && isOrphaned(scene.state, ports[0]!, "v0-open"));
+});
+
+test("fenced sessions count towards the limit on holders, also those of a changed LUN", (t) => {
+  lower(t, limits.holders, 16);
+  const scene = new Scene();
+  scene.allowAt("disk", 1);
+  scene.note(3, first, "open");
+  for (let lun = 2; lun < 20; lun += 1) scene.allowAt("disk", lun);
+  assert.deepEqual([scene.holders, scene.state.orphans.length], [[], 4]);
+  scene.ok(shrink);
+  const refusal = () => holderRefusal(scene.state, scene.state.volumes.disk!, second);
+  assert.match(`${refusal()}`, /is reached, with 4 of 4; .*forget-host/);
+  assert.equal(scene.isBarred(first), true);
+  scene.ok({ type: "forgetHost", uuid: disk, host });
+  assert.equal(refusal(), null);
 });

@@ -118,6 +118,11 @@ export function holderRefusal(state: ClusterState, volume: VolumeRecord, port: s
   if (holders.some((holder) => holder.port === port)) return null;
   const { what, max, advice } = limitsOfEach.holders;
   if (holders.length >= max) return `the limit on ${what} is ${max}; ${advice}`;
+  return shareRefusal(state, volume);
+}
+
+/** Why the volume's project can have no further holder or orphan, or null. */
+export function shareRefusal(state: ClusterState, volume: VolumeRecord): string | null {
   if (!overfull.has(state)) {
     const fills = fillsOf(state, limits.holders).filter(({ used, allowed }) => used >= allowed);
     overfull.set(state, fills);

@@ -10,6 +10,7 @@ import { isClosedToHosts, mirrorOf } from "../../../brick/cluster/records/mirror
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { accessRule } from "./access.ts";
+import { shareRefusal } from "./holder-commands.ts";
 import { withOrphans, withTable } from "./orphans.ts";
 import { revokedUnit } from "./unit-commands.ts";
 
@@ -53,7 +54,11 @@ function withAccessFollowing(
   };
   const denied = holdersOf(after, old.uuid).filter(isDenied);
   const state = withoutHolders(after, old, denied, { isFenced: true });
-  return withOrphans(state, old, portsOf(holdersOf(state, old.uuid).filter(hasLostLun)));
+  const moved = holdersOf(state, old.uuid).filter(hasLostLun);
+  if (moved.length === 0) return state;
+  // At the limit, the record of the old LUN takes the holder's place.
+  if (shareRefusal(state, old) !== null) return withoutHolders(state, old, moved);
+  return withOrphans(state, old, portsOf(moved));
 }
 
 /** Whether the data are no longer those that hosts know, or a mirror will overwrite them. */

@@ -1,5 +1,6 @@
 import {
   type ClusterState,
+  keptVolume,
   type VolumeRecord,
   volumeNamed,
 } from "../../../brick/cluster/cluster-state.ts";
@@ -7,10 +8,11 @@ import { mayBeReconnect } from "../../../brick/cluster/holders.ts";
 import type { OrphanedSession } from "../../../brick/cluster/orphans.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
 import { withoutBusiest } from "../../../brick/rpc/eviction.ts";
+import { accessRule } from "./access.ts";
 
 /** Which logins the records of orphaned sessions refuse, and how that table is kept small. */
 
-/** The most orphaned sessions that are remembered. */
+/** The most records that are kept of those that `isEvictable` allows END to forget. */
 export const orphansMax = 1024;
 
 export function withOrphans(
@@ -32,12 +34,32 @@ export function withOrphans(
     added.some(
       (it) => it.initiatorPort === initiatorPort && (it.lun === lun || it.expiresMs !== undefined),
     );
-  const others = state.orphans.filter((orphan) => !isReplaced(orphan));
-  const orphans = withoutBusiest([...others, ...added], orphansMax, (orphan) => {
+  const orphans = [...state.orphans.filter((orphan) => !isReplaced(orphan)), ...added];
+  if (orphans.length <= orphansMax) return { ...state, orphans };
+  const evictable = new Set(orphans.filter((orphan) => isEvictable(state, orphan)));
+  const left = withoutBusiest([...evictable], orphansMax, (orphan) => {
     const { project = "", expiresMs, initiatorPort } = orphan;
     return expiresMs === undefined ? [project, initiatorNameOf(initiatorPort)] : [project];
   });
-  return { ...state, orphans };
+  for (const orphan of left) evictable.delete(orphan);
+  return { ...state, orphans: orphans.filter((orphan) => !evictable.has(orphan)) };
+}
+
+/**
+ * A record that keeps a session out is never evicted, and counts towards the limit on holders. But
+ * Kubernetes and Proxmox revoke the secrets of crashed nodes unattended, and nobody would remove
+ * those records. Such a session is out anyway, because it knows no valid secret.
+ */
+function isEvictable(state: ClusterState, orphan: OrphanedSession): boolean {
+  if (orphan.expiresMs !== undefined) return true;
+  if (orphan.grant === undefined) return false;
+  const login = { initiator: initiatorNameOf(orphan.initiatorPort), loopback: true };
+  return [keptVolume(state, orphan.uuid), volumeNamed(state, orphan.volume)].every(
+    (volume) =>
+      volume === undefined ||
+      accessRule(state, volume, login) === "refused" ||
+      !isBarredFrom(orphan, volume),
+  );
 }
 
 /**

@@ -64,7 +64,7 @@ export const limits = {
   },
   journals: limit("journals", 1024, recordsIn("journals"), "turn some off"),
   hosts: limit("hosts", 8192, recordsIn("initiators")),
-  holders: limit("sessions that hold volumes", 65_536, recordsIn("holders"), forget),
+  holders: limit("sessions that hold volumes", 65_536, recordsIn("holders", "orphans"), forget),
   attachTokens: limit("attach tokens", 16_384, recordsIn("attachTokens"), revoke),
   pendingKeys: limit("keys that are being created", 256, recordsIn("pendingKeys"), wait),
   /** The other half of a Raft snapshot is for what is never refused, such as backups. */

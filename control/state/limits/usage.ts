@@ -53,14 +53,12 @@ export function isInternal(snapshot: { name: string; lockedUntilMs?: number }): 
  *
  * - closed: only admins, operators without a project and the bricks add to it.
  * - bounded: it has a few records for each volume, user or site, or is a queue of END's own work.
- * - evicting: when it is full, the tenant with the most loses its oldest record.
  */
 export const payers: {
   readonly [Name in TableName]:
     | PayersOf<RecordIn<NonNullable<ClusterState[Name]>>>
     | "closed"
-    | "bounded"
-    | "evicting";
+    | "bounded";
 } = {
   volumes: byCreator,
   deleted: byCreator,
@@ -72,10 +70,10 @@ export const payers: {
   journals: byKey,
   units: byKey,
   holders: ({ uuid }) => [uuid],
+  orphans: (orphan) => (orphan.expiresMs === undefined ? [tenantOf(orphan) || looseHosts] : []),
   initiators: byOwner,
   attachTokens: byOwner,
   pendingKeys: byOwner,
-  orphans: "evicting",
   accounts: "bounded",
   attachments: "bounded",
   backedUp: "bounded",
