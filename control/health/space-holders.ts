@@ -89,8 +89,9 @@ function heldBySnapshots(
   mapped: ReadonlyMap<number, number>,
 ): SpaceHolders | null {
   const pastBytes = new Map<number, number>();
-  for (const { branch, bytes } of [...stats.values()].flatMap(({ past }) => past.branches)) {
-    pastBytes.set(branch, (pastBytes.get(branch) ?? 0) + bytes);
+  const reported = [...stats.values()].flatMap(({ past }) => past.branches);
+  for (const { branch, bytes, recoveryPointBytes } of reported) {
+    pastBytes.set(branch, (pastBytes.get(branch) ?? 0) + bytes - recoveryPointBytes);
   }
   const points = state.snapshots.flatMap(({ name, volumes }) =>
     Object.entries(volumes).map(([uuid, { branch }]) => ({ name, uuid, branch })),
@@ -137,8 +138,9 @@ function heldByJournals({ state, stats }: HealthInput): SpaceHolders | null {
   const most = held.sort((a, b) => b.bytes - a.bytes).slice(0, namedMax);
   if (most.length === 0) return null;
   const texts = most.map(({ name, bytes }) => `${name} (${sizeText(bytes)})`);
+  const { name } = most[0]!;
   return {
     what: `recovery points hold data of ${texts.join(", ")}`,
-    advice: `\`endisk volume journal ${most[0]!.name} --window TIME --now\` frees those that are older`,
+    advice: `if ${name} was overwritten by mistake, first run \`endisk volume rollback ${name} --at TIME\`; \`endisk volume journal ${name} --window TIME --now\` frees its older recovery points, but never those of the last hour, and \`endisk volume journal ${name} --off --now\` frees all`,
   };
 }
