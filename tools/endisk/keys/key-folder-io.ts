@@ -73,8 +73,8 @@ export function requireFitForKeys(keyFolder: string, dataFolder: string): void {
   throw new Error(`${dirname(keyFolder)} would not outlive a reboot or a new container`);
 }
 
-/** Durable on return. It deletes no master key. */
-export function storeKeys(keyFolder: string, keys: BrickKeys): void {
+/** Durable on return. It deletes no master key. `isShown`: an admin has their recovery key. */
+export function storeKeys(keyFolder: string, keys: BrickKeys, isShown = false): void {
   const existing = nearestExisting(keyFolder);
   const store = () => {
     fs.mkdirSync(keyFolder, { recursive: true, mode: 0o700 });
@@ -86,6 +86,7 @@ export function storeKeys(keyFolder: string, keys: BrickKeys): void {
     if (keys.masterKey !== null) writeKeyFile(join(keyFolder, masterKeyFileName), keys.masterKey);
     writeKeyFile(join(keyFolder, secretFileName), keys.secret);
     writeKeyFile(join(keyFolder, nextSecretFileName), keys.nextSecret);
+    if (isShown) writeShown(keyFolder, keys.secret);
   };
   if (keysRoot() === packageKeysRoot) asOwnerNow(packageKeysRoot, store);
   else store();
@@ -101,10 +102,11 @@ export function readKeys(dataFolder: string): BrickKeys | null {
 
 /** Records beside the brick's keys that the recovery key of this secret was shown to an admin. */
 export function noteRecoveryKeyShown(dataFolder: string, secret: Buffer): void {
-  writeKeyFile(
-    join(secretFolderOf(dataFolder), shownFileName),
-    Buffer.from(secretIdOf(secret), "hex"),
-  );
+  writeShown(secretFolderOf(dataFolder), secret);
+}
+
+function writeShown(keyFolder: string, secret: Buffer): void {
+  writeKeyFile(join(keyFolder, shownFileName), Buffer.from(secretIdOf(secret), "hex"));
 }
 
 export function wasRecoveryKeyShown(dataFolder: string, secret: Buffer): boolean {

@@ -69,11 +69,17 @@ export function openSealed(folder: string, recoveryKeys: readonly Buffer[]): Bri
   return file && openKeys(file, recoveryKeys);
 }
 
-/** Returns false if the folder stays locked. */
-export function unlockFolder(folder: string, brick: BrickName, given: readonly Buffer[]): boolean {
+/** Returns false if the folder stays locked. The keys are those of `installKeys`. */
+export function unlockFolder(
+  folder: string,
+  brick: BrickName,
+  given: readonly Buffer[],
+  derived: readonly Buffer[] = [],
+): boolean {
   if (!isSealed(folder)) return true;
   const isOpen = ifReadable(() => readSecret(folder)) !== null && hasOwnLink(folder, brick);
-  return (isOpen && !lacksMasterKey(folder, given)) || installKeys(folder, brick, given);
+  if (isOpen && !lacksMasterKey(folder, [...given, ...derived])) return true;
+  return installKeys(folder, brick, given, derived);
 }
 
 /**
@@ -90,17 +96,25 @@ function lacksMasterKey(folder: string, recoveryKeys: readonly Buffer[]): boolea
  * Fills a sealed folder's key folder, by the given recovery keys or by those of the cluster's
  * bricks on this machine. Returns false if none fits. It leaves the sealed copy as it is, because
  * only the brick's start shows whether the keys are right.
+ *
+ * The operator has a copy of the `given` keys, whereas END has computed the `derived` ones.
  */
-export function installKeys(folder: string, brick: BrickName, given: readonly Buffer[]): boolean {
+export function installKeys(
+  folder: string,
+  brick: BrickName,
+  given: readonly Buffer[],
+  derived: readonly Buffer[] = [],
+): boolean {
   // A secret that the operator has put into the folder counts, as after a missed rotation.
   const own = ifReadable(() => readKeys(folder));
-  const known = [...given, ...machineRecoveryKeys(brick.clusterId)];
+  const known = [...given, ...derived, ...machineRecoveryKeys(brick.clusterId)];
   const opened = openSealed(folder, own ? [recoveryKeyOf(own.secret), ...known] : known);
   const secrets = own ?? opened;
   if (secrets === null) return false;
   const masterKey = opened?.masterKey ?? (own && hasOwnLink(folder, brick) ? own.masterKey : null);
   const keyFolder = keyFolderFor(folder, brick);
-  storeKeys(keyFolder, { ...secrets, masterKey });
+  const isShown = given.some((key) => key.equals(recoveryKeyOf(secrets.secret)));
+  storeKeys(keyFolder, { ...secrets, masterKey }, isShown);
   asOwnerNow(folder, () => linkSecret(folder, keyFolder));
   return true;
 }
@@ -119,7 +133,7 @@ export function lockedText(folder: string): string {
 export function lockedError(folder: string, isKeyGiven: boolean): BrickStartError {
   if (sealedKeysIn(folder) === null) return new BrickStartError("invalid", lockedText(folder));
   const why = isKeyGiven
-    ? `the recovery key does not open ${join(folder, sealedKeysFileName)}: it is of another cluster, or from before or after a rotation`
+    ? `the recovery key does not open ${join(folder, sealedKeysFileName)}: it has a typo, is of another cluster, or is from before or after a rotation`
     : `${lockedText(folder)}: give the cluster's recovery key as --recovery-key-file`;
   const how =
     "`endisk secret recovery-key` prints it on any machine of the cluster; see docs/guides/keys.md";

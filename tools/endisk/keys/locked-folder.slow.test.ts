@@ -136,6 +136,17 @@ test("on another machine a folder opens by the recovery key, or by a brick of it
   assert.deepEqual(start(folder).masterKey, masterKey);
 });
 
+test("a recovery key that the operator gives counts as seen, and one that END derives does not", () => {
+  for (const isGiven of [true, false]) {
+    changeMachine();
+    const { folder } = usedBrick(2);
+    changeMachine();
+    const keys = [recoveryKeyOf(secret)];
+    assert.ok(unlockFolder(folder, brick, isGiven ? keys : [], isGiven ? [] : keys));
+    assert.equal(start(folder).keeper.isRecoveryKeyUnseen, !isGiven);
+  }
+});
+
 test("a rotation ends the old recovery key, and leaves the original of a copy alone", async () => {
   changeMachine();
   const [{ folder }, copy] = [usedBrick(2), newFolder()];

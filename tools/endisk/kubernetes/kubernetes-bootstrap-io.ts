@@ -102,7 +102,7 @@ async function unlockInPod(options: BrickOptions, name: string, brick: BrickIden
     let fault = lockedError(folder, recoveryKeyFile !== undefined).message;
     try {
       const { data } = await getData("Secret", namesOf(name).clusterSecret);
-      if (unlockFolder(folder, brick, [recoveryKeyOf(secretIn(data))])) return;
+      if (unlockFolder(folder, brick, [], [recoveryKeyOf(secretIn(data))])) return;
     } catch (error) {
       fault = failureOf(error).text;
     }

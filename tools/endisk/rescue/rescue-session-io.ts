@@ -152,7 +152,7 @@ function missingKeyText({ masterKeys, recoveryKeys }: GivenKeys): string {
     return "the key in --master-key-file is not that of one of these bricks";
   const own = "a brick that ran with --master-key-file needs that option here too";
   return recoveryKeys.length > 0
-    ? `the recovery key opens none of these folders; a rotation replaces it, and ${own}`
+    ? `the recovery key opens none of these folders: it has a typo, is of another cluster, or is from before or after a rotation; ${own}`
     : `give the cluster's recovery key as --recovery-key-file; ${own}`;
 }
 
