@@ -43,6 +43,11 @@ test("a recovery file round-trips, even with CRLF line endings and indentation a
   assert.ok(!recoveryFileText("offsite", folder, scriptHash).includes("Secret access key"));
 });
 
+test("a recovery file keeps its key if a mail program has moved that to the next line", () => {
+  const wrapped = recoveryFileText("offsite", bucket, scriptHash).replace(/ +(?=AGE-)/, "\n");
+  assert.deepEqual(parseRecoveryFile(wrapped), bucket);
+});
+
 test("other text is not mistaken for a recovery file", () => {
   assert.equal(parseRecoveryFile(bucket.identity), null);
   assert.equal(parseRecoveryFile(""), null);

@@ -95,7 +95,8 @@ export function parseRecoveryFile(text: string): RepositoryAccess | null {
     accessKeyId: valueAfter(lines.accessKeyId),
     secretAccessKey: secret || valueAfter(accessTokenLine),
     ca: valueAfter(lines.ca),
-    identity: valueAfter(lines.identity).toUpperCase(),
+    // The key's line is so long that mail programs wrap it.
+    identity: recoveryKeyIn(text) ?? "",
     // Reading handles both kinds of objects.
     isEncrypted: true,
   };

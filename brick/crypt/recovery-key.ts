@@ -14,8 +14,11 @@ export function recoveryKeyText(secret: Buffer): string {
   return `endisk-recovery-${recoveryKeyOf(secret).toString("hex")}`;
 }
 
-/** All recovery keys in a text, which may be the whole output of the command that printed them. */
+/**
+ * All recovery keys in a text, which may be the whole output of the command that printed them.
+ * Case and white space do not matter, and a text of nothing but the digits needs no prefix.
+ */
 export function recoveryKeysIn(text: string): Buffer[] {
-  const found = text.matchAll(/endisk-recovery-([0-9a-f]{64})\b/g);
-  return [...found].map(([, digits]) => Buffer.from(digits!, "hex"));
+  const found = text.matchAll(/(?:endisk-recovery-|^(?=[\s0-9a-f]*$))((?:\s*[0-9a-f]){64})\b/gi);
+  return [...found].map(([, digits]) => Buffer.from(digits!.replace(/\s/g, ""), "hex"));
 }

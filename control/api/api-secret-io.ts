@@ -99,5 +99,7 @@ export function readPrivateFile(
     const advice = "run chmod 600 on it, or on a copy if its file system has no modes, like exFAT";
     throw new SecretFileError(`${path} has mode ${shown}: others can read it; ${advice}`);
   }
-  return read(path)?.toString() ?? null;
+  const bytes = read(path);
+  // Unlike toString, this drops a byte order mark.
+  return bytes && new TextDecoder().decode(bytes);
 }

@@ -1,7 +1,6 @@
-import { readFileSync } from "node:fs";
-import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
 import { wrongSecret } from "../../../control/api/chap-secret.ts";
 import { UsageError } from "../command-line/options.ts";
+import { readSecrets } from "./store-secrets-io.ts";
 
 /**
  * Reads CHAP secrets from a private file or standard input, never from the command line, which
@@ -10,9 +9,7 @@ import { UsageError } from "../command-line/options.ts";
 
 /** `file` is a path, or "-" for standard input. One trailing newline is ignored. */
 export function readChapSecret(option: string, file: string): Buffer {
-  const text = file === "-" ? readFileSync(0, "utf8") : readPrivateFile(file);
-  if (text === null) throw new UsageError(`${option} ${file} does not exist`);
-  const secret = text.replace(/\r?\n$/, "");
+  const secret = readSecrets(option, file).replace(/\r?\n$/, "");
   const wrong = wrongSecret(secret);
   if (wrong !== null) throw new UsageError(`${option}: ${wrong}`);
   return Buffer.from(secret, "ascii");

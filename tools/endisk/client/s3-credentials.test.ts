@@ -33,6 +33,12 @@ test("a session token that cannot be read is not dropped", () => {
   assert.deepEqual(credentialsIn(`${key}aws_session_token =`), expected);
 });
 
+test("two lines with other names are not taken for the key and its secret", () => {
+  for (const text of ["access_key=AKIA2\nsecret_key=x", "aws_access_key_id=AKIA2\nregion=eu-1"]) {
+    assert.equal(credentialsIn(text), null, text);
+  }
+});
+
 test("a credentials file in any other format is rejected", () => {
   const texts = ["", "AKIA2", "AKIA2 x/y+z=", "a\nb\nc", "[default]\naws_access_key_id = AKIA2\n"];
   for (const text of texts) assert.equal(credentialsIn(text), null, text);

@@ -34,5 +34,7 @@ export function credentialsIn(text: string): S3Credentials | null {
     return { accessKeyId, secretAccessKey: secretAccessKey + (token ? `\n${token}` : "") };
   }
   const isPlain = lines.length === 2 && lines.every((line) => /^[^\s[\]]+$/.test(line));
-  return isPlain ? { accessKeyId: lines[0]!, secretAccessKey: lines[1]! } : null;
+  // A secret may contain "=", but in the place of the key id it shows a line with a name.
+  if (!isPlain || lines[0]!.includes("=")) return null;
+  return { accessKeyId: lines[0]!, secretAccessKey: lines[1]! };
 }

@@ -44,7 +44,7 @@ export function readSecretLine(option: string, path: string): string {
 
 /** The path "-" is standard input, which is the way into a container. */
 export function readSecrets(option: string, path: string): string {
-  const text = path === "-" ? readFileSync(0, "utf8") : readPrivateFile(path);
+  const text = path === "-" ? new TextDecoder().decode(readFileSync(0)) : readPrivateFile(path);
   if (text === null) throw new UsageError(`${option} ${path} does not exist`);
   return text;
 }
