@@ -83,6 +83,10 @@ const standIns: Record<string, Record<string, StandIn>> = {
   "client/secret-in-force-io.ts": {
     secretInForce: ({ data, api }) => returning(Buffer.alloc(32))(data, api),
   },
+  "client/cluster-recovery-key-io.ts": {
+    askRecoveryKey: ({ data, api }) => returning("key")(data, api),
+  },
+  "client/token-client-io.ts": { tokenClient: passedOn },
   "setup/keys-io.ts": { usePackageKeys: nothing, adoptKeys: recorded(nothing) },
   "server/machine-needs-io.ts": { requireMachine: nothing },
   "data-folder/brick-identity-io.ts": {
@@ -118,7 +122,8 @@ const standIns: Record<string, Record<string, StandIn>> = {
   "node/node-state-io.ts": { openNode: passedOn },
   "node/node-plugin.ts": { checkNode: nothing, startNodePlugin: passedOn },
   "proxmox/agent-io.ts": { runAgent: stopped },
-  "proxmox/config-folder-io.ts": { writeTokenFile: returning(null) },
+  "proxmox/config-folder-io.ts": { writeTokenFile: returning(null), proxmoxIdOf: passedOn },
+  "proxmox/cluster.ts": { bindToken: returning(true) },
   "proxmox/proxmox.ts": {
     pvesm: returning(""),
     requirePlugin: nothing,

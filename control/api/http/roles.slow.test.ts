@@ -57,7 +57,7 @@ async function must<Value>(asked: Promise<{ ok: true; value: Value } | { ok: fal
 const policy: readonly (readonly [RegExp, Role | null])[] = [
   [/^POST \/v1\/session(?:\/first)?$/, null],
   [/^POST \/v1\/session\/(?:password|end)$/, "viewer"],
-  [/^GET \/v1\/(?:audit|credentials|receivers|traces)$/, "admin"],
+  [/^GET \/v1\/(?:audit|credentials|receivers|traces|secret\/recovery-key)$/, "admin"],
   [/^GET \/v1\/snapshots\/\{name\}\/(?:data|changes)$/, "operator"],
   [/^GET /, "viewer"],
   [/^POST .*\/move$/, "admin"],
