@@ -229,7 +229,8 @@ test("a volume that is renamed elsewhere stays in the open list", async () => {
   await rowOf("volumes", "other").waitFor();
   const { other, ...volumes } = withVolume(facts, "other", { name: "renamed" }).state.volumes;
   await show({ ...facts, state: { ...facts.state, volumes: { ...volumes, renamed: other! } } });
-  await rowOf("volumes", "renamed").waitFor();
+  await rowOf("volumes", "other").waitFor({ state: "detached" });
+  assert.equal(await rowOf("volumes", "renamed").count(), 1);
 });
 
 test("a problem that is resolved no longer gives advice", async () => {

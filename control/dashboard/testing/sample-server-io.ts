@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
+import { mergePatchOf } from "../../api/http/merge-patch.ts";
 import { pageFile } from "../page-files-io.ts";
 import {
   sampleAuditEntries,
@@ -41,24 +42,27 @@ const contentSecurity =
 export async function serveSample(first: SampleCluster, port = 0): Promise<SampleServer> {
   let shown = first;
   const streams = new Set<ServerResponse>();
-  const tell = (stream: ServerResponse) => stream.write(`data: ${JSON.stringify(shown.live)}\n\n`);
+  const tell = (data: unknown, to: Iterable<ServerResponse> = streams) => {
+    for (const stream of to) stream.write(`data: ${JSON.stringify(data)}\n\n`);
+  };
   const server = createServer((request, reply) => {
     if (request.url === "/v1/live") {
       reply.writeHead(200, { "content-type": "text/event-stream" });
       streams.add(reply);
-      tell(reply);
+      tell(shown.live, [reply]);
       return;
     }
     answer(shown, request, reply).catch((error) => reply.destroy(error));
   });
   // Send an event every 2 s, or the page would conclude that the brick is down.
-  const timer = setInterval(() => streams.forEach(tell), 2_000);
+  const timer = setInterval(() => tell({}), 2_000);
   await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     show(cluster) {
+      // The page merges each later event into what it has, so only a patch removes anything.
+      tell(mergePatchOf(shown.live, cluster.live) ?? {});
       shown = cluster;
-      streams.forEach(tell);
     },
     close() {
       clearInterval(timer);
