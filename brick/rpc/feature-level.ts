@@ -39,6 +39,8 @@ const levelOf = {
   batches: 2,
   boundTokens: 2,
   datedProjects: 2,
+  watchedStores: 2,
+  keptCopies: 2,
 } as const;
 
 export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {
@@ -53,6 +55,8 @@ export const ownLevels: FeatureLevels = {
   commands: new Map([
     ["batch", levelOf.batches],
     ["bindApiToken", levelOf.boundTokens],
+    ["noteAlteration", levelOf.watchedStores],
+    ["countBackups", levelOf.watchedStores],
     ["noteSessions", levelOf.holders],
     ["beginShrink", levelOf.holders],
     ["forgetHost", levelOf.holders],

@@ -1,4 +1,5 @@
 import { inheritedLabels } from "../../brick/cluster/records/labels.ts";
+import { inheritedForm } from "../../brick/cluster/volume-codes.ts";
 import type { Command } from "../state/commands.ts";
 import { previewCommand } from "../state/committed-entry.ts";
 import { memberVolume } from "../state/mirrors/mirror-commands.ts";
@@ -13,12 +14,7 @@ import { refresh, type ServingDeps } from "./served-mirror.ts";
  */
 export async function alignVolumes(deps: ServingDeps, site: string, asked: Follow): Promise<void> {
   const { id: mirror, session } = asked;
-  const attempt = async (command: Command) => {
-    const state = deps.state();
-    if (state.mirrors[mirror]?.role !== "secondary" || !previewCommand(state, command).ok) return;
-    await deps.submit(command, `paired site ${state.sites[site]?.name}`);
-    await refresh(deps);
-  };
+  const attempt = (command: Command) => attemptFor(deps, site, mirror, command);
   for (const described of asked.volumes) {
     const volume = memberVolume(deps.state(), mirror, described.id);
     if (volume === undefined || !isOpenTo(deps.state(), site, volume.project)) continue;
@@ -32,6 +28,31 @@ export async function alignVolumes(deps: ServingDeps, site: string, asked: Follo
   }
   const uuids = (await renamable(deps, asked)).map(({ uuid }) => uuid);
   if (uuids.length > 0) await attempt({ type: "renameMirrorVolumes", mirror, session, uuids });
+}
+
+/**
+ * Follows a rise of the primary's copies, once: this site's admin may lower them again. A fall does
+ * not follow, or the other site could weaken the snapshots here. Call it before `followMirror`,
+ * which records the new number.
+ */
+export async function raiseCopies(deps: ServingDeps, site: string, asked: Follow): Promise<void> {
+  for (const described of asked.volumes) {
+    const [state, { id, copies }] = [deps.state(), described];
+    const { copiesThere = copies } =
+      state.mirrors[asked.id]?.members.find((it) => it.id === id) ?? {};
+    const volume = memberVolume(state, asked.id, id);
+    if (volume === undefined || copies <= Math.max(copiesThere, volume.copies)) continue;
+    const { dataFragments = 1 } = inheritedForm(state, described);
+    const command = { type: "protectVolume", name: volume.uuid, copies, dataFragments } as const;
+    await attemptFor(deps, site, asked.id, command);
+  }
+}
+
+async function attemptFor(deps: ServingDeps, site: string, mirror: string, command: Command) {
+  const state = deps.state();
+  if (state.mirrors[mirror]?.role !== "secondary" || !previewCommand(state, command).ok) return;
+  await deps.submit(command, `paired site ${state.sites[site]?.name}`);
+  await refresh(deps);
 }
 
 /**

@@ -1,10 +1,11 @@
-import { isHeld } from "../../brick/cluster/cluster-state.ts";
+import { type ClusterState, isHeld } from "../../brick/cluster/cluster-state.ts";
 import { type MirrorRecord, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
 import { backgroundBytes } from "../../brick/cluster/space/background.ts";
 import { inheritedForm } from "../../brick/cluster/volume-codes.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { MirrorFault, type MirrorSession } from "../../brick/mirror/mirror-session.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import {
   holderOf,
   identityFault,
@@ -16,7 +17,7 @@ import { isOpenTo, offeredVolume, withPrimaryNames } from "../state/mirrors/mirr
 import { adoptionObstacle } from "../state/mirrors/mirror-volume-commands.ts";
 import { pendingKeyLifeMs } from "../state/volumes/pending-keys.ts";
 import { takenName } from "../state/volumes/volume-commands.ts";
-import { alignVolumes, renamable } from "./alignment.ts";
+import { alignVolumes, raiseCopies, renamable } from "./alignment.ts";
 import {
   type Answer,
   type Description,
@@ -103,7 +104,7 @@ export class Follower {
   async #follow(site: string, session: MirrorSession, asked: Follow): Promise<Partial<Answer>> {
     const deps = this.#deps;
     const { id, name, settings, term, volumes } = asked;
-    const members = volumes.map(sizedMemberFor);
+    const members = volumes.map((it) => sizedMemberFor(deps.state(), it));
     const mirror = { id, name, site, settings, term, members };
     const command = { type: "followMirror", ...mirror, session: asked.session } as const;
     // A late greeting must not end the session that has replaced it.
@@ -113,6 +114,7 @@ export class Follower {
     if (typeof before === "string") return { redirect: before };
     await before?.drain();
     await this.#check(site, asked, 0);
+    await raiseCopies(deps, site, asked);
     const loss = before && (await this.#prepareLoss(before, asked));
     await commit(deps, { ...command, ...(loss && { loss }) }, site);
     // A new volume may need the name that another one gives up.
@@ -202,7 +204,7 @@ export class Follower {
       ...encryption,
       ...access,
     };
-    const member = memberFor(wanted);
+    const member = memberFor(deps.state(), wanted);
     await commit(deps, { type: "createMirrorVolume", mirror, session, member, volume }, site);
     if (isEncrypted) this.#keyTurnEndsMs.delete(site);
   }
@@ -219,7 +221,7 @@ export class Follower {
     while (!volumes.attachments.moveOn(uuid, self) && clock.nowMs() < deadlineMs)
       await volumes.changed(deadlineMs);
     const { sizeBytes, isEncrypted } = wanted;
-    const volume = { member: memberFor(wanted), sizeBytes, isEncrypted };
+    const volume = { member: memberFor(deps.state(), wanted), sizeBytes, isEncrypted };
     const adoption = deps.random(16).toString("hex");
     await commit(deps, { type: "adoptMirrorVolume", mirror, session, ...volume, adoption }, site);
   }
@@ -229,7 +231,8 @@ export class Follower {
     const deps = this.#deps;
     // The date of an idle cluster's state is old, and an offer may have expired since.
     const state = { ...deps.state(), wallTimeMs: deps.clock.wallMs() };
-    const [mirror, members] = [{ ...wanted, site }, wanted.volumes.map(sizedMemberFor)];
+    const mirror = { ...wanted, site };
+    const members = wanted.volumes.map((it) => sizedMemberFor(state, it));
     const fault = identityFault(state, mirror) ?? quotaFault(state, mirror, members);
     if (fault !== null) throw new MirrorFault(fault.message);
     const added = wanted.volumes.filter(({ id }) => !memberVolume(state, wanted.id, id));
@@ -266,10 +269,17 @@ export class Follower {
 
 type DescribedVolume = Description["volumes"][number];
 
-function memberFor({ id, isRemoteSync, name, project }: DescribedVolume) {
-  return { id, isRemoteSync, nameThere: name, ...(project && { projectThere: project }) };
+function memberFor(state: ClusterState, volume: DescribedVolume) {
+  const { id, isRemoteSync, name, project, copies } = volume;
+  const there = { nameThere: name, ...(project && { projectThere: project }) };
+  return {
+    id,
+    isRemoteSync,
+    ...there,
+    ...(hasFeature(state, "keptCopies") && { copiesThere: copies }),
+  };
 }
 
-function sizedMemberFor(volume: DescribedVolume) {
-  return { ...memberFor(volume), sizeBytes: volume.sizeBytes };
+function sizedMemberFor(state: ClusterState, volume: DescribedVolume) {
+  return { ...memberFor(state, volume), sizeBytes: volume.sizeBytes };
 }

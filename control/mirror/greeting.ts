@@ -137,8 +137,8 @@ export function describe(state: ClusterState, mirror: Described): Description {
   const { id, name, settings, members } = mirror;
   const volumes = members.map(({ id, uuid, isRemoteSync }) => {
     const volume = volumeByUuid(state, uuid)!;
-    const { sizeBytes, copies, dataFragments, compress, keyDomain } = volume;
-    const form = { copies, ...(dataFragments && { dataFragments }), ...(compress && { compress }) };
+    const { sizeBytes, dataFragments, compress, keyDomain } = volume;
+    const form = { ...(dataFragments && { dataFragments }), ...(compress && { compress }) };
     const traits = { ...traitsOf(state, volume), labels: recoded(volume.labels, "utf8", "base64") };
     return {
       id,

@@ -71,6 +71,8 @@ export interface MirrorMember {
   readonly nameThere?: string | undefined;
   /** At a secondary: the volume's project at the primary, if it has one. */
   readonly projectThere?: string | undefined;
+  /** At a secondary: the copies that the volume had at the primary, as of the last session. */
+  readonly copiesThere?: number | undefined;
   /** Until an adopted volume is copied: the id of the snapshot that keeps what it had before. */
   readonly adoption?: string;
 }

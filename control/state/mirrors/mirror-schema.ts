@@ -48,6 +48,7 @@ export const followedMember = z.object({
   isRemoteSync: z.boolean(),
   nameThere: volumeName.optional(),
   projectThere: projectName.optional(),
+  copiesThere: counter.optional(),
 });
 
 export const sessionId = z.tuple([counter, counter]).readonly() satisfies z.ZodType<SessionId>;

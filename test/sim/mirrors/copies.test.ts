@@ -245,3 +245,20 @@ test("a site gets no volume that is not offered to it, in use, or unfit", async 
   assert.match(await claim(), /has a volume own already/);
   assert.deepEqual(Object.keys(oslo.state.mirrors), [mirror.id]);
 });
+
+test("more copies follow to the secondary, fewer do not, and its own choice stays", async () => {
+  const scene = await MirrorScene.begin("async", hourly, small);
+  const { bern, oslo, sites } = scene;
+  const copiesAfter = async (site: SimSite, copies: number) => {
+    await site.call("POST /v1/volumes/{name}/set", { name: "data", copies });
+    await sites.run(7000);
+    return oslo.state.volumes.data!.copies;
+  };
+  const { copies } = oslo.state.volumes.data!;
+  assert.equal(await copiesAfter(bern, copies + 1), copies + 1);
+  assert.equal(await copiesAfter(bern, copies), copies + 1);
+  assert.equal(await copiesAfter(oslo, 1), 1);
+  await bern.call(rename, { name: "log", to: "old" });
+  await scene.until(() => "old" in oslo.state.volumes, 20_000);
+  assert.equal(oslo.state.volumes.data!.copies, 1);
+});
