@@ -11,6 +11,13 @@ import { requireKnownVersion } from "./store/backup-store.ts";
 const hex = (bytes: number) => z.string().regex(new RegExp(`^[0-9a-f]{${2 * bytes}}$`));
 const count = z.int().min(0);
 
+/** A volume's copies and code, if they survive more than the two copies that a restore assumes. */
+export const protection = z.object({
+  copies: z.literal([3, 4]),
+  dataFragments: z.literal([2, 4]).optional(),
+});
+export type Protection = z.infer<typeof protection>;
+
 const backupSchema = z.object({
   version: z.literal(formatVersions["backup record"]),
   /** A hash over the backup's whole content (digest.ts). */
@@ -24,6 +31,7 @@ const backupSchema = z.object({
     uuid: hex(16),
     project: z.string().optional(),
     labels: z.record(z.string(), z.string()).optional(),
+    protection: protection.optional(),
   }),
   clusterId: hex(16),
   /** True if a schedule made the backup, so that retention may delete it. */

@@ -1,5 +1,5 @@
 import type { Labels } from "../cluster/records/labels.ts";
-import { backupIdOf, type ListedBackup } from "./backup-record.ts";
+import { backupIdOf, type ListedBackup, type Protection } from "./backup-record.ts";
 import type { Repository } from "./repository.ts";
 import { locksIn } from "./retention.ts";
 
@@ -11,6 +11,7 @@ export interface FoundBackup {
   volume: string;
   project?: string | undefined;
   labels?: Labels | undefined;
+  protection?: Protection | undefined;
   sizeBytes: number;
   /** When the snapshot was taken, in ms since 1970. */
   takenMs: number;
@@ -44,13 +45,14 @@ function describe(
   { name, record, isUnknownVersion }: ListedBackup,
   locks: ReadonlyMap<string, number>,
 ): FoundBackup {
-  const { project, labels } = record?.volume ?? {};
+  const { project, labels, protection } = record?.volume ?? {};
   return {
     backup: backupIdOf(name),
     digest: record?.digest ?? "",
     volume: record?.volume.name ?? (isUnknownVersion ? "(unknown format version)" : "(damaged)"),
     ...(project && { project }),
     ...(labels && { labels }),
+    ...(protection && { protection }),
     uuid: record?.volume.uuid ?? "",
     snapshot: record?.snapshot.id ?? "",
     sizeBytes: record?.sizeBytes ?? 0,

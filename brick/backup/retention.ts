@@ -154,6 +154,13 @@ export interface Retention extends WithGrace {
   readonly used: readonly string[];
 }
 
+/** How many backups each `known` volume had before an expiry, and has at least after it. */
+export type BackupCounts = readonly {
+  readonly uuid: string;
+  readonly foundCount: number;
+  readonly leftCount: number;
+}[];
+
 /**
  * Deletes the backups that a schedule has made of these volumes, and no longer keeps. The backup of
  * a volume that was made last, locked backups and backups in use are never deleted.
@@ -162,8 +169,14 @@ export async function expireBackups(
   repository: Repository,
   { clusterId, uuids }: { readonly clusterId: string; readonly uuids: readonly string[] },
   retention: Retention,
-): Promise<void> {
+): Promise<BackupCounts> {
   const listed = await listBackups(repository);
+  const countsWithout = (removed: readonly string[]) =>
+    Object.keys(retention.known ?? {}).map((uuid) => {
+      const found = backupsOf(listed, clusterId, uuid);
+      const left = found.filter(({ name }) => !removed.includes(name));
+      return { uuid, foundCount: found.length, leftCount: left.length };
+    });
   const ours = uuids
     .flatMap((uuid) => knownAmong(backupsOf(listed, clusterId, uuid), retention.known?.[uuid]))
     .sort((a, b) => b.record.sequence - a.record.sequence);
@@ -173,7 +186,7 @@ export async function expireBackups(
     ({ record: { volume } }) => volume.uuid + (volume.project ?? ""),
   );
   const expired = [...series.values()].flatMap((backups) => expiredAmong(backups, retention));
-  if (expired.length === 0) return;
+  if (expired.length === 0) return countsWithout([]);
   const locks = await lockObjects(repository);
   const storeMs = await storeNowOrEarlierMs(repository.objects);
   const free = expired.filter((backup) => {
@@ -182,6 +195,7 @@ export async function expireBackups(
   });
   const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
   await unlessLocked(repository.objects.remove(names));
+  return countsWithout(names);
 }
 
 /**

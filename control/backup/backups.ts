@@ -1,7 +1,9 @@
 import type { BackupReport, BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { type TroubleKind, troubleKinds } from "../../brick/backup/worker/store-troubles.ts";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
+import { repositoryById } from "../../brick/cluster/records/backups.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import { BackupReads } from "./backup-reads.ts";
 import { RepositoryKeys, type RepositoryKeysDeps } from "./repository-keys.ts";
 import { RepositoryUpkeep } from "./repository-upkeep.ts";
@@ -22,6 +24,8 @@ export class Backups {
   readonly #runner: BackupRunner;
   readonly #worker: BackupWorker;
   readonly #deps: BackupsDeps;
+  /** The repositories whose alteration is being submitted, by id. */
+  readonly #recording = new Set<string>();
 
   constructor(deps: BackupsDeps) {
     const { keys: _dataKeys, ...parts } = deps;
@@ -32,6 +36,7 @@ export class Backups {
     new RepositoryUpkeep({ ...parts, keys: this.keys });
     this.#worker = deps.worker;
     this.#deps = deps;
+    deps.worker.troubles.onNote = () => this.#recordAlterations();
   }
 
   /** The progress of the backups that this brick is running. */
@@ -66,6 +71,19 @@ export class Backups {
 
   onState(_state: ClusterState): void {
     this.#runner.review();
+    this.#recordAlterations();
+  }
+
+  /** The worker's troubles end with this brick, so the cluster state keeps the first damage. */
+  #recordAlterations(): void {
+    const { state, submit } = this.#deps;
+    if (!hasFeature(state(), "watchedStores")) return;
+    for (const { repository: id, kind, text } of this.troubles) {
+      const isKnown = repositoryById(state(), id)!.alteration !== undefined;
+      if (kind !== "damage" || isKnown || this.#recording.has(id)) continue;
+      this.#recording.add(id);
+      void submit({ type: "noteAlteration", id, text }).finally(() => this.#recording.delete(id));
+    }
   }
 
   close(): Promise<void> {

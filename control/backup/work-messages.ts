@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { protection } from "../../brick/backup/backup-record.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import { type AdminFaultCode, statusOfFault } from "../api/api.ts";
 import { clientId } from "../state/values.ts";
@@ -30,6 +31,7 @@ const backup = z.object({
   volume: text,
   project: text.optional(),
   labels: z.record(text, text).optional(),
+  protection: protection.optional(),
   sizeBytes: count,
   takenMs: count,
   clusterId: text,

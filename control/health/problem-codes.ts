@@ -84,7 +84,7 @@ export const problemTable = {
   journals_short: ["warning", "Journals lost retention, because the bricks are nearly full."],
   journals_regrowing: ["info", "Journals lost retention, but there is space again."],
   repository_hanging: ["warning", "A repository's store does not answer."],
-  repository_altered: ["warning", "A store or backup server has sent data that is not authentic."],
+  repository_altered: ["warning", "A store or backup server has altered data or dropped backups."],
   repository_unchecked: ["warning", "No check of a repository has completed for two days."],
   restore_stuck: [
     "warning",

@@ -1,8 +1,9 @@
 import type { Labels } from "../../cluster/records/labels.ts";
 import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source.ts";
 import type { Progress } from "../../metrics/progress.ts";
+import type { Protection } from "../backup-record.ts";
 import type { FoundBackup } from "../found-backup.ts";
-import type { Retention } from "../retention.ts";
+import type { BackupCounts, Retention } from "../retention.ts";
 import type { KnownSeries } from "../series.ts";
 import { StoreError } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
@@ -41,7 +42,7 @@ export interface BackupWorker {
   /** Locks a backup against deletion; a longer lock is kept. True if the store enforces it. */
   lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<boolean>;
   /** Applies the retention rule. A volume's newest backup, and locked or used ones, are kept. */
-  expire(access: RepositoryAccess, kept: KeptBackups): Promise<void>;
+  expire(access: RepositoryAccess, kept: KeptBackups): Promise<BackupCounts>;
   /** Frees the data that no backup uses any more. `isNow` skips the day of waiting (prune.ts). */
   prune(
     access: RepositoryAccess,
@@ -89,6 +90,8 @@ export interface VerifiedBackups {
   readonly checked: FoundBackup[];
   /** Those of them that cannot be restored completely. */
   readonly damaged: FoundBackup[];
+  /** All data were read, and the store sent nothing that is not authentic. */
+  readonly isSound?: boolean;
 }
 
 export interface KeptBackups extends Retention {
@@ -132,6 +135,7 @@ export interface VolumeToBackUp {
   readonly name: string;
   readonly project?: string | undefined;
   readonly labels?: Labels | undefined;
+  readonly protection?: Protection | undefined;
   /** The time of its data, if that is not the snapshot's. */
   readonly takenMs?: number | undefined;
   /** The digest of the earlier backup that `source` compares with, or "" for a full backup. */

@@ -12,6 +12,7 @@ import { prune, pruneNow } from "../prune.ts";
 import { DamagedBackupError, Repository, unlessDamagedBackup } from "../repository.ts";
 import { type Guide, readRepositoryFile, writeRepositoryFile } from "../repository-file.ts";
 import {
+  type BackupCounts,
   backupsOf,
   expireBackups,
   listBackups,
@@ -171,7 +172,7 @@ export class LocalWorker implements BackupWorker {
     );
   }
 
-  expire(access: RepositoryAccess, kept: KeptBackups): Promise<void> {
+  expire(access: RepositoryAccess, kept: KeptBackups): Promise<BackupCounts> {
     const rule = { ...kept, used: kept.used.map((backup) => backupsFolder + backup) };
     return this.#with(access, (repository) => expireBackups(repository, kept, rule));
   }
@@ -207,7 +208,7 @@ export class LocalWorker implements BackupWorker {
     // A full verification meets again all damage that still matters.
     const isSound = share === 1 && this.#damageCounts.get(placeKey(access)) === notedCount;
     if (isSound) this.#note(access, "damage", "");
-    return verified;
+    return { ...verified, isSound };
   }
 
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
@@ -299,7 +300,7 @@ export class LocalWorker implements BackupWorker {
         run.report({ uuid, progress, sentBytes: sent(sentBytes) });
       },
     };
-    const volume = { name, uuid, project, labels };
+    const volume = { name, uuid, project, labels, protection: wanted.protection };
     const about = { volume, clusterId, snapshot, isScheduled, schedule, sequence: next() };
     return backUpVolume(deps, about, source, older);
   }

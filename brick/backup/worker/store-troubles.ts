@@ -14,7 +14,7 @@ export type TroubleKind = (typeof troubleKinds)[number];
 /** Reports a trouble, or its end if `text` is empty. */
 export type OnTrouble = (place: Place, kind: TroubleKind, text: string) => void;
 
-const troubleTextMax = 400;
+export const troubleTextMax = 400;
 
 export function placeKey({ address, endpoint }: Place): string {
   return `${endpoint} ${address}`;
@@ -22,11 +22,14 @@ export function placeKey({ address, endpoint }: Place): string {
 
 export class StoreTroubles {
   readonly #texts = new Map<string, string>();
+  /** Called after each report. */
+  onNote = () => {};
 
   readonly note: OnTrouble = (place, kind, text) => {
     const key = `${kind} ${placeKey(place)}`;
     if (text === "") this.#texts.delete(key);
     else this.#texts.set(key, text.slice(0, troubleTextMax));
+    this.onNote();
   };
 
   /** Empty if the store has no such trouble. */

@@ -38,6 +38,8 @@ export interface RepositoryRecord {
   readonly checkedTo?: number;
   /** The snapshots of the last runs that were abandoned, and may have left backups. */
   readonly abandoned?: readonly string[];
+  /** What the store has altered or dropped since the last sound, full verification. */
+  readonly alteration?: string;
 }
 
 export const damagedIdsMax = 256;
@@ -96,6 +98,8 @@ export interface BackedUpRecord {
   readonly fork?: { readonly foundMs: number; readonly firstSequence: number };
   /** The schedules that have made backups here: a selector's id, or "" if one names the volume. */
   readonly madeBy?: readonly string[];
+  /** How many backups of the volume the store must have. Absent while some may be expiring. */
+  readonly count?: number;
 }
 
 /** A volume whose last backup run to a repository failed. */

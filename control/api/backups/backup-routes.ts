@@ -236,7 +236,10 @@ export const backupRoutes = {
       project: about(projectName.nullish(), "absent: that of the backup; null: none"),
       labels: about(labelsField, "absent: those of the backup"),
       ...protectionInput,
-      copies: about(protectionInput.copies, "absent: as its original, or 2 if that is gone"),
+      copies: about(
+        protectionInput.copies,
+        "absent: as its original, or at least 2 if that is gone",
+      ),
       encrypt: about(z.boolean().optional(), "absent: as its original, or else as the repository"),
       limits: limitsField,
       force: about(z.boolean().default(false), "even if the data do not seem to fit"),

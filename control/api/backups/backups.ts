@@ -6,18 +6,21 @@ import {
   type ClusterState,
   keptVolume,
   snapshotById,
-  type VolumeRecord,
   volumeByUuid,
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
-import { type RepositoryRecord, repositoryById } from "../../../brick/cluster/records/backups.ts";
+import {
+  newestBackup,
+  type RepositoryRecord,
+  repositoryById,
+} from "../../../brick/cluster/records/backups.ts";
 import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
 import { inheritedLabels, type Labels } from "../../../brick/cluster/records/labels.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
-import { goneCommand } from "../../backup/missing-backups.ts";
+import { countCommand, goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import { backupKey } from "../../health/concerns.ts";
 import { mappedBytes } from "../../node/brick-stats.ts";
@@ -48,7 +51,7 @@ import { freshRepository, work } from "./repositories.ts";
 
 /** Starts, finds, locks, deletes and restores backups for the routes. */
 
-/** The number of copies for a restored volume whose original is not in this cluster. */
+/** The number of copies for a restored volume whose original is gone, unless that had more. */
 const copiesUsual = 2;
 /** How long to wait for a new backup's snapshot. It is usually taken within a second. */
 const snapshotMsMax = 15_000;
@@ -154,6 +157,10 @@ export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<
   );
   const left = all.filter((backup) => backup !== chosen);
   if (known !== undefined) await admin.submit(goneCommand(state, known, left));
+  const newest = newestBackup(admin.state, chosen.uuid, repository.id);
+  if (newest?.count !== undefined && known === undefined && chosen.clusterId === state.clusterId) {
+    await admin.change(countCommand(newest, Math.max(0, newest.count - 1)));
+  }
   return backupView(repository.name, chosen);
 }
 
@@ -223,7 +230,7 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   // The new volume is encrypted like its original, or like the repository if there is none.
   const isEncrypted = original ? original.keyDomain !== undefined : repository.isEncrypted;
   const { encrypt = isEncrypted } = request;
-  const form = formOf(admin.state, original, asked);
+  const form = formOf(admin.state, original ?? chosen.protection, asked);
   if (encrypt && form.compress) {
     const message = `cannot restore volume ${name} both encrypted and compressed; give --no-encrypt or --no-compress`;
     throw new Refusal("invalid", message);
@@ -267,7 +274,7 @@ function warnOfDamage({ deps, warnings }: Admin, name: string, id: string): void
 /** What was not asked for is as in the original. Other copies leave out the original's code. */
 function formOf(
   state: ClusterState,
-  original: VolumeRecord | undefined,
+  original: Parameters<typeof inheritedForm>[1] | undefined,
   asked: ReturnType<typeof protectionAskedFor>,
 ) {
   const old = original ? inheritedForm(state, original) : {};

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { recoveryFileText } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
+import { placeKey } from "../../../brick/backup/worker/store-troubles.ts";
 import { keptVolume } from "../../../brick/cluster/cluster-state.ts";
 import {
   type RepositoryRecord,
@@ -41,7 +42,7 @@ export const newRepository = z.object({
     storeEndpoint.default(""),
     "S3 only; absent: Amazon's own; https://{bucket}.HOST for virtual-hosted buckets",
   ),
-  ca: about(storeCa.default(""), "S3 only: certificates (PEM) to trust besides the system's"),
+  ca: about(storeCa.optional(), "S3 only: certificates (PEM) to trust besides the system's"),
   region: about(storeRegion.default(""), "S3 only"),
   accessKeyId: about(credential, "S3 only"),
   secretAccessKey: about(
@@ -50,8 +51,8 @@ export const newRepository = z.object({
   ),
   encrypt: about(z.boolean().default(true), "a repository that exists stays as it is"),
   key: about(recoveryKey.optional(), "the key in its recovery file, if it exists there already"),
-  bytesPerSecondMax: about(backupRate.optional(), "a bandwidth limit for backups"),
-  brick: about(brickNumber.optional(), "the only brick that can reach it"),
+  bytesPerSecondMax: about(backupRate.optional(), "a bandwidth limit for backups; 0: none"),
+  brick: about(brickNumber.nullish(), "the only brick that can reach it; null: any"),
   id: about(clientId.optional(), "makes it safe to repeat the call"),
 });
 type NewRepository = z.output<typeof newRepository>;
@@ -61,8 +62,9 @@ type NewRepository = z.output<typeof newRepository>;
  * refused request leaves the store as it was, and a retry after a crash finishes the job.
  */
 export async function createRepository(admin: Admin, request: NewRepository) {
-  const { name, address, endpoint, region, brick = 0, id = admin.newId() } = request;
-  const idle = foreignFields(request).find((field) => request[field] !== "");
+  const { name, address, endpoint, region, id = admin.newId() } = request;
+  const brick = request.brick ?? 0;
+  const idle = foreignFields(request).find((field) => request[field]);
   if (idle !== undefined) {
     throw new Refusal("invalid", `${idle} means nothing for ${address}; leave it out`);
   }
@@ -110,10 +112,22 @@ function foreignFields({ address }: NewRepository) {
   return address.startsWith("servers:") ? ofS3 : ([...ofS3, "secretAccessKey"] as const);
 }
 
+/** What a change does not name stays: the rate always, the CA and the brick with their store. */
+function withKept(asked: NewRepository, known: RepositoryRecord, old: RepositoryAccess) {
+  const isSameService = asked.address.startsWith("s3://") && asked.endpoint === known.endpoint;
+  const {
+    ca = isSameService ? (old.ca ?? "") : "",
+    brick = placeKey(asked) === placeKey(known) ? known.brick : 0,
+    bytesPerSecondMax = known.rateBytes,
+  } = asked;
+  return { ...asked, ca, brick: brick ?? 0, bytesPerSecondMax };
+}
+
 /** Only the recovery key allows a repository's credentials or address to be replaced. */
-async function changeRepository(admin: Admin, known: RepositoryRecord, request: NewRepository) {
+async function changeRepository(admin: Admin, known: RepositoryRecord, asked: NewRepository) {
   const { name, address, id, isEncrypted } = known;
   const old = accessTo(admin, name, known);
+  const request = withKept(asked, known, old);
   // A retry means that the reply with the recovery file was lost, so return the file again, unless
   // the operator has already confirmed its key.
   const isRepeated =
@@ -124,8 +138,8 @@ async function changeRepository(admin: Admin, known: RepositoryRecord, request: 
     request.region === known.region &&
     request.ca === (old.ca ?? "") &&
     request.accessKeyId === old.accessKeyId &&
-    (request.brick ?? 0) === known.brick &&
-    (request.bytesPerSecondMax ?? 0) === known.rateBytes &&
+    request.brick === known.brick &&
+    request.bytesPerSecondMax === known.rateBytes &&
     isSameSecret(Buffer.from(request.secretAccessKey), Buffer.from(old.secretAccessKey));
   if (address === request.address && isRepeated) return withRecoveryFile(admin, name);
   if (request.encrypt && !isEncrypted) {
@@ -136,7 +150,7 @@ async function changeRepository(admin: Admin, known: RepositoryRecord, request: 
     const message = `there is a repository ${name} already; to change its credentials or address, give its recovery file`;
     throw new Refusal("exists", message);
   }
-  const { endpoint, region, brick = 0, bytesPerSecondMax: rateBytes = 0 } = request;
+  const { endpoint, region, brick, bytesPerSecondMax: rateBytes } = request;
   const sealed = seal(admin, known, request, isEncrypted);
   const reach = { address: request.address, endpoint, region, brick, sealed };
   const changed = { ...known, ...reach };
@@ -211,6 +225,7 @@ function seal(
 ) {
   const sealed = node.backups.keys.seal(owner, {
     ...request,
+    ca: request.ca ?? "",
     identity: request.key ?? "",
     isEncrypted,
   });

@@ -57,8 +57,15 @@ export function backupProblems(facts: HealthInput): Finding[] {
 }
 
 function storeTroubles({ state, stats }: HealthInput): Finding[] {
-  const troubles = [...stats.values()].flatMap((report) => report.storeTroubles);
-  return troubles.flatMap(({ repository: id, kind, text }): Finding | [] => {
+  const recorded = Object.values(state.repositories).flatMap(({ id, alteration }) =>
+    alteration === undefined ? [] : { repository: id, kind: "damage", text: alteration },
+  );
+  const reported = [...stats.values()]
+    .flatMap((report) => report.storeTroubles)
+    .filter(
+      ({ repository, kind }) => kind === "hang" || !repositoryById(state, repository)?.alteration,
+    );
+  return [...recorded, ...reported].flatMap(({ repository: id, kind, text }): Finding | [] => {
     const name = repositoryById(state, id)?.name;
     if (name === undefined) return [];
     const subject = `repository ${name}`;

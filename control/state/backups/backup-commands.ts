@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
+import { placeKey, troubleTextMax } from "../../../brick/backup/worker/store-troubles.ts";
 import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
 import {
   brickOf,
@@ -11,6 +12,7 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import {
+  type BackedUpRecord,
   type BackupRunRecord,
   backupSnapshotIds,
   damagedIdDigits,
@@ -104,6 +106,20 @@ export const backupCommands = {
     damagedCount: counter,
     damagedIds: z.array(z.string().max(damagedIdDigits)).max(damagedIdsMax).optional(),
     checkedTo: z.number().min(0).max(1).optional(),
+  }),
+  /** Records what the store has altered or dropped. "" means that it is sound again. */
+  noteAlteration: plainCommand(noteAlteration, {
+    id: clientId,
+    text: z.string().max(troubleTextMax),
+  }),
+  /** Records how many backups these volumes have, if `snapshot` is still that of their newest. */
+  countBackups: plainCommand(countBackups, {
+    repository: clientId,
+    snapshot: clientId,
+    counts: z
+      .array(z.object({ uuid: clientId, count: counter }))
+      .max(snapshotVolumesMax)
+      .readonly(),
   }),
   /** Removes the repository and its runs from the state. Its contents are not touched. */
   forgetRepository: plainCommand(forgetRepository, { id: clientId }),
@@ -251,7 +267,9 @@ function changeRepository(
     return refused("not_now", `a backup to ${address} is running; ${advice}`);
   }
   const damagedCount = Math.max(repository.damagedCount, found?.goneCount ?? 0);
-  return done(withRepository(state, { ...repository, ...reach, damagedCount }));
+  const { alteration: _ofOldStore, ...moved } = repository;
+  const kept = placeKey(reach) === placeKey(repository) ? repository : moved;
+  return done(withRepository(state, { ...kept, ...reach, damagedCount }));
 }
 
 function noteRepository(
@@ -265,6 +283,27 @@ function noteRepository(
   const { damagedIds: _earlier, ...rest } = repository;
   const damage = { damagedCount, ...(damagedIds && { damagedIds }) };
   return done(withRepository(state, { ...rest, tendedMs, ...damage, ...read }));
+}
+
+function noteAlteration(state: ClusterState, { id, text }: CommandOf<"noteAlteration">): Applied {
+  const repository = repositoryById(state, id);
+  if (repository === undefined) return noRepository(state, id);
+  const { alteration = "", ...rest } = repository;
+  if (alteration === text) return refuse(state, "no_change", `repository ${id} has this status`);
+  return done(withRepository(state, { ...rest, ...(text !== "" && { alteration: text }) }));
+}
+
+function countBackups(state: ClusterState, command: CommandOf<"countBackups">): Applied {
+  const counts = new Map(command.counts.map(({ uuid, count }) => [uuid, count]));
+  const isMeant = ({ repository, snapshot, uuid }: BackedUpRecord) =>
+    repository === command.repository && snapshot === command.snapshot && counts.has(uuid);
+  if (!state.backedUp.some(isMeant)) {
+    return refuse(state, "stale", `the backup of snapshot ${command.snapshot} is not the newest`);
+  }
+  const backedUp = state.backedUp.map((known) =>
+    isMeant(known) ? { ...known, count: counts.get(known.uuid)! } : known,
+  );
+  return done({ ...state, backedUp });
 }
 
 function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetRepository">): Applied {

@@ -321,6 +321,15 @@ const examples: Examples = {
   noteBackupGone: [
     { type: "noteBackupGone", repository, uuid: repository, snapshot: repository, older: null },
   ],
+  noteAlteration: [{ type: "noteAlteration", id: repository, text: "a pack is not authentic" }],
+  countBackups: [
+    {
+      type: "countBackups",
+      repository,
+      snapshot: repository,
+      counts: [{ uuid: repository, count: 1 }],
+    },
+  ],
   noteRepository: [{ type: "noteRepository", id: repository, damagedCount: 1 }],
   setBackupSchedule: [
     {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { rootCertificates } from "node:tls";
 import {
   type BackupStore,
   type FoundObject,
@@ -84,7 +85,7 @@ function workerFor(stores: HostileStore[], clock: Clock, prng: Prng): LocalWorke
     guide: new Map(),
     openCache: async (name) => caches.get(name) ?? caches.set(name, memoryKv()).get(name)!,
     openStore: ({ address, identity }) => {
-      if (address.startsWith("/")) return stores[Number(address.at(-1))]!;
+      if (!address.startsWith("servers:")) return stores[Number(address.at(-1))]!;
       return opened.get(identity) ?? opened.set(identity, servers(identity)).get(identity)!;
     },
   });
@@ -519,11 +520,13 @@ test("a move to an old copy of a repository names the backups and locks that sta
     until: timeOf(state.wallTimeMs + day),
   });
   site.copyAll();
-  const before = await api("GET /v1/backup-status");
+  const lastGood = async () =>
+    (await api("GET /v1/backup-status")).items.map(({ problems: _, ...status }) => status);
+  const before = await lastGood();
   await write(site);
   await backUp(site);
   const warnings = warningsIn(await site.move()).join("\n");
-  assert.deepEqual(await api("GET /v1/backup-status"), before);
+  assert.deepEqual(await lastGood(), before);
   assert.match(warnings, /lacks the newest backup of 1 volume.*\n.*1 locked backup/);
   assert.match(await problemsOf(site), /1 backup in repository r0 .* gone/);
   assert.ok(await backUp(site));
@@ -596,4 +599,83 @@ test("a restore whose record vanishes seldom asks for it, and resumes once it is
   await cluster.run(second);
   const read = await new KnownDisk(cluster, "old").read(0, grainBytes);
   assert.ok(read.equals(cluster.disk.grains.get(0)!), "grain 0 is wrong");
+});
+
+test("the warning about a store outlives a restart, until a full verification is sound", async () => {
+  const site = await begin(["/srv/0"]);
+  const { objects } = site.stores[0]!;
+  await write(site);
+  await backUp(site);
+  const [name, sound] = [...objects].find(([name]) => name.startsWith("backups/"))!;
+  objects.set(name, { ...sound, bytes: Buffer.alloc(sound.bytes.length) });
+  await site.cluster.api("GET /v1/backups", { repository: "r0" });
+  objects.set(name, sound);
+  assert.match(await problemsOf(site), /repository_altered/);
+  await site.cluster.reboot(1, 2, 3);
+  assert.match(await problemsOf(site), /repository_altered/);
+  await upkeep(site, "verify");
+  assert.doesNotMatch(await problemsOf(site), /repository_altered/);
+});
+
+for (const finder of ["verification", "backup"]) {
+  test(`the next ${finder} reports an older backup that the store has dropped`, async () => {
+    const site = await begin(["/srv/0"]);
+    const { cluster } = site;
+    const { objects } = site.stores[0]!;
+    const backUpAnew = async () => {
+      await write(site);
+      assert.ok(await backUp(site));
+    };
+    const look = async () => {
+      await (finder === "backup" ? backUpAnew() : upkeep(site, "verify"));
+      await cluster.run(second);
+      return problemsOf(site);
+    };
+    await backUpAnew();
+    const first = [...objects.keys()].find((name) => name.startsWith("backups/"))!;
+    for (let count = 0; count < 2; count += 1) await backUpAnew();
+    const { items } = await cluster.api("GET /v1/backups", { repository: "r0" });
+    await cluster.api("POST /v1/backups/{backup}/delete", {
+      repository: "r0",
+      backup: items[1]!.id,
+    });
+    assert.doesNotMatch(await look(), /repository_altered/);
+    objects.delete(first);
+    assert.match(await look(), /repository_altered: .* 1 older backup of volume disk0 is gone/);
+    await upkeep(site, "verify");
+    assert.doesNotMatch(await problemsOf(site), /repository_altered/);
+  });
+}
+
+test("a restore without its original volume has no fewer copies than that had", async () => {
+  const site = await begin(["/srv/0"]);
+  const { cluster } = site;
+  await cluster.api("POST /v1/volumes", { name: "safe", sizeBytes: MiB, copies: 3 });
+  await cluster.api("POST /v1/backups", { volumes: ["safe"], repository: "r0" });
+  await cluster.until(() => cluster.state.backedUp.length > 0);
+  await cluster.api("POST /v1/volumes/{name}/delete", { name: "safe", now: true });
+  const { items } = await cluster.api("GET /v1/backups", { repository: "r0" });
+  await cluster.api("POST /v1/backups/{backup}/restore", {
+    repository: "r0",
+    backup: items[0]!.id,
+    as: "b",
+  });
+  assert.equal(cluster.state.volumes.b!.copies, 3);
+});
+
+test("a change of a repository keeps the rate, the CA and the brick that it does not name", async () => {
+  const { cluster } = await begin([]);
+  const place = { name: "r0", address: "s3://backup/0", accessKeyId: "a", secretAccessKey: "b" };
+  const ca = rootCertificates[0]!;
+  await cluster.api("POST /v1/repositories", { ...place, ca, bytesPerSecondMax: MiB, brick: 2 });
+  const access = () => cluster.anyNode()!.backups.keys.accessTo(cluster.state.repositories.r0!)!;
+  const before = access();
+  const change = async (more: object) => {
+    const request = { ...place, key: before.identity, ...more };
+    const { repository } = await cluster.api("POST /v1/repositories", request);
+    return [repository.bytesPerSecondMax, repository.brick, access().ca ?? ""];
+  };
+  assert.deepEqual(await change({ secretAccessKey: "c" }), [MiB, 2, before.ca]);
+  const defaults = { bytesPerSecondMax: 0, brick: null, ca: "" };
+  assert.deepEqual(await change(defaults), [undefined, undefined, ""]);
 });

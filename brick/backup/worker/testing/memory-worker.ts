@@ -97,7 +97,7 @@ export class MemoryWorker implements BackupWorker {
     return true;
   }
 
-  async expire(access: RepositoryAccess, { uuids, keep, used }: KeptBackups): Promise<void> {
+  async expire(access: RepositoryAccess, { uuids, keep, used }: KeptBackups) {
     for (const uuid of uuids) {
       const [newest, ...others] = (await this.list(access)).filter((found) => found.uuid === uuid);
       const kept = keptBy(keep, newest === undefined ? [] : [newest, ...others]);
@@ -106,6 +106,7 @@ export class MemoryWorker implements BackupWorker {
         if (older.lockedUntilMs === 0 && !isNeeded) await this.remove(access, older.backup);
       }
     }
+    return [];
   }
 
   async prune(access: RepositoryAccess) {

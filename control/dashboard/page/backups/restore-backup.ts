@@ -104,7 +104,7 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
     }
     <label class="check"><input type="checkbox" checked=${form !== null}
       onChange=${() => setForm(form ? null : { copies: Math.min(2, bricks), compress: false })} />
-      <span>Choose its protection<small>Otherwise it is that of the original, or 2 copies.</small></span></label>
+      <span>Choose its protection<small>Otherwise it is that of the original, or at least 2 copies.</small></span></label>
     ${form && protectionChoice(form.copies, bricks, (copies) => setForm({ copies, compress: form.compress }))}
     ${form && html`<${ColdDataChoice} chosen=${form} isEncrypted=${false} choose=${setForm} />`}
   <//>`;

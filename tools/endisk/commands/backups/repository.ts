@@ -65,6 +65,7 @@ The credentials file has two lines, the access key ID and the secret access key,
 Give - to read one of them from standard input.
 
 The recovery file of an existing repository is enough: it has the address and the credentials.
+A repeated command keeps --rate, --ca-file and --brick. --rate 0 and --brick any remove the limits.
 
 The command prints a recovery file, once. Keep it outside the cluster, then type its key into
 \`endisk repository confirm\`.`;
@@ -167,12 +168,15 @@ async function create(given: string, options: CreateOptions): Promise<void> {
     ...{ name, address, accessKeyId, secretAccessKey },
     endpoint: parseOptional("--endpoint", options.endpoint, storeEndpoint) ?? saved?.endpoint ?? "",
     region: parseOptional("--region", options.region, storeRegion) ?? saved?.region ?? "",
-    ca: options.caFile === undefined ? (saved?.ca ?? "") : readCa(options.caFile),
+    ca: options.caFile === undefined ? saved?.ca || undefined : readCa(options.caFile),
     encrypt: options.encrypt,
     key: known?.identity,
     bytesPerSecondMax:
       parseOptional("--rate", options.rate, rateSchema.pipe(backupRate)) ?? undefined,
-    brick: parseOptional("--brick", options.brick, brickNumberSchema) ?? undefined,
+    brick:
+      options.brick === "any"
+        ? null
+        : (parseOptional("--brick", options.brick, brickNumberSchema) ?? undefined),
   };
   // Create the file before the repository, so that a bad path cannot lose the recovery key.
   const file = path === undefined || isKnown ? null : new NewRecoveryFile(path);
