@@ -164,8 +164,8 @@ export const restoreMutants: readonly Mutant[] = [
     {
       name: "salvage: a moved repository keeps its address",
       file: "control/state/backups/backup-commands.ts",
-      text: "...repository, ...reach,",
-      instead: "...repository, ...reach, address,",
+      text: "...kept, ...reach,",
+      instead: "...kept, ...reach, address,",
       scenario: "after a power cut, a moved repository works at its old or its new address",
     },
   ]),
