@@ -205,6 +205,29 @@ test("a rebuild without free space advises adding a brick instead of waiting", (
   assert.match(problem!.advice, /^add a brick$/);
 });
 
+test("copies that will not fit are named while a rebuild or a drain still runs", () => {
+  const away = { reachable: false, voter: false };
+  const ways = [
+    { ...away, status: "removed" },
+    { ...away, status: "failed" },
+    { ...away, status: "down", rebuildSinceMs: clusterMs },
+    { ...away, status: "draining" },
+    { status: "draining" },
+  ] as const;
+  const MiB = 2 ** 20;
+  for (const way of ways) {
+    // 3 MiB are left to copy, and each of the other bricks keeps 10 MiB for hosts.
+    const textWith = (freeMiB: number) => {
+      const space = { capacityBytes: 100 * MiB, usedBytes: (100 - freeMiB) * MiB };
+      const facts = withBrick(withBrick(moving(healthyInput(), way), 1, space), 2, space);
+      const { doing, advice } = problemsOf(facts).find(({ subject }) => subject === "brick 3")!;
+      return `${doing}. ${advice}`;
+    };
+    assert.match(textWith(11), /about 1MiB of copies will not fit.*add a brick, or free some/);
+    assert.doesNotMatch(textWith(12), /not fit|add a brick/);
+  }
+});
+
 test("writes that lack copies are a problem before repair has counted them", () => {
   const [problem] = problemsOf(withStats(healthyInput(), 1, { repairShort: 3 }));
   assert.equal(problem!.code, "copies_missing");

@@ -251,7 +251,7 @@ export const statusMutants: readonly Mutant[] = [
     {
       name: "status: a repair without space advises to wait",
       file: "control/health/bricks/absence-problems.ts",
-      text: "const limit = copyHindrance(facts);\n  const remove",
+      text: "const limit = copyObstacle(facts);\n  const remove",
       instead: "const limit = repairLimit(facts.state);\n  const remove",
       scenario: "a rebuild without free space advises adding a brick instead of waiting",
     },

@@ -25,11 +25,10 @@ import {
   processorOf,
   wallOf,
 } from "../health-input.ts";
-import { copyHindrance } from "../jobs.ts";
 import { downBricks, olderReplicas } from "../safety.ts";
 import { lacksSpace } from "../space-problems.ts";
 import { repairLimit } from "../volumes/copy-limit.ts";
-import { copyingText, rebuildOutlook } from "./rebuild-outlook.ts";
+import { copyingText, copyObstacle, rebuildOutlook } from "./rebuild-outlook.ts";
 import { starvationAdvice } from "./starvation-problems.ts";
 
 /** Bricks that went down within this time of each other are reported as one problem. */
@@ -92,7 +91,7 @@ function downProblem(facts: HealthInput, down: readonly BrickRecord[]): Finding 
     ? `END waits for ${them}, however long ${stay} down`
     : rebuildOutlook(facts, down);
   const absent = isPlanned ? `${named} ${were} stopped` : `${named} ${isAre(numbers.length)} down`;
-  const hindrance = first.moving ? copyHindrance(facts) : null;
+  const hindrance = first.moving ? copyObstacle(facts) : null;
   return {
     code: "brick_down",
     concerns: ofAbsent(state, down),
@@ -186,7 +185,7 @@ function leavingProblem(facts: HealthInput, brick: BrickRecord): Finding | null 
   if (status !== "failed" && !(status === "removed" && moving)) return null;
   const subject = `brick ${number}`;
   const isRemoved = status === "removed";
-  const limit = copyHindrance(facts);
+  const limit = copyObstacle(facts);
   const remove = `\`endisk brick remove ${number}\``;
   const patience = isRemoved ? "wait" : `wait; when it is done, ${remove}`;
   return {
@@ -224,7 +223,7 @@ function draining(facts: HealthInput, brick: BrickRecord): Finding {
       advice: limit.advice,
     };
   }
-  const hindrance = copyHindrance(facts);
+  const hindrance = copyObstacle(facts);
   return {
     ...common,
     what: moving ? `brick ${number} is being drained` : `brick ${number} is drained`,
@@ -237,7 +236,7 @@ function draining(facts: HealthInput, brick: BrickRecord): Finding {
 
 function drainingDown(facts: HealthInput, brick: BrickRecord): Finding {
   const { number, moving, downSinceMs } = brick;
-  const limit = copyHindrance(facts);
+  const limit = copyObstacle(facts);
   return {
     code: "brick_down",
     concerns: ofAbsent(facts.state, [brick]),

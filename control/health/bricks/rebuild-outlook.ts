@@ -1,10 +1,12 @@
 import type { BrickRecord } from "../../../brick/cluster/cluster-state.ts";
+import { backgroundBytes } from "../../../brick/cluster/space/background.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { rebuildDueMs } from "../../membership/absence.ts";
 import { isIrreplaceable } from "../../state/shards/fallbacks.ts";
 import type { HealthInput } from "../health-input.ts";
 import { copyHindrance, copyProgress } from "../jobs.ts";
+import { type CopyLimit, comingLimit } from "../volumes/copy-limit.ts";
 
 /** When the rebuild of these down bricks begins and why, or how far it is. They share a reason. */
 export function rebuildOutlook(facts: HealthInput, down: readonly BrickRecord[]): string {
@@ -24,11 +26,22 @@ export function rebuildOutlook(facts: HealthInput, down: readonly BrickRecord[])
   return `if ${stay} down for another ${durationText(leftMs)}, ${rebuilt} (END waits ${wait})`;
 }
 
+/** What stops rebuilds and drains now, or else the lack of space that will stop them. */
+export function copyObstacle(facts: HealthInput): CopyLimit | null {
+  const { state } = facts;
+  // Not the sum: the progress of each brick includes all copies that are blocked.
+  const leftBytes = Object.values(state.bricks)
+    .filter(({ moving }) => moving)
+    .map(({ number }) => copyProgress(facts, number))
+    .reduce((most, { totalBytes, doneBytes }) => Math.max(most, totalBytes - doneBytes), 0);
+  return copyHindrance(facts) ?? comingLimit(leftBytes - backgroundBytes(state, 1));
+}
+
 /** How far the data of a brick that is drained or rebuilt have been copied. */
 export function copyingText(
   facts: HealthInput,
   { number, moving }: BrickRecord,
-  limit = copyHindrance(facts),
+  limit = copyObstacle(facts),
 ): string {
   if (!moving) return "all its data has its copies on other bricks";
   const progress = progressText(copyProgress(facts, number));

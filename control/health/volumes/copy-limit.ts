@@ -65,12 +65,23 @@ export function tooWideVolumes(state: ClusterState): VolumeRecord[] {
     .concat(uncarriedVolumes(state));
 }
 
+const spaceAdvice = "add a brick, or free some space";
+
 /** Why missing copies of `blockedBytes` are not made. Null unless that is for lack of space. */
 export function rebuildLimit(state: ClusterState, blockedBytes: number): CopyLimit | null {
   if (blockedBytes === 0 || !isTight(state)) return null;
   return {
     what: `${sizeText(blockedBytes)} of copies do not fit, as ${hostsSpaceText}`,
-    advice: "add a brick, or free some space",
+    advice: spaceAdvice,
+  };
+}
+
+/** The same for copying that still runs, and is expected to lack `shortBytes`. */
+export function comingLimit(shortBytes: number): CopyLimit | null {
+  if (shortBytes <= 0) return null;
+  return {
+    what: `about ${sizeText(shortBytes)} of copies will not fit, as ${hostsSpaceText}`,
+    advice: spaceAdvice,
   };
 }
 
