@@ -73,6 +73,24 @@ test("an API call carries its values, including large sizes, and the caller's na
   });
 });
 
+test("a brick that is down is not shown as serving a volume", async () => {
+  await withServer(async (address, { cluster }) => {
+    const api = clientOf(address);
+    const servedBy = async () => {
+      const reply = await api("GET /v1/volumes/{name}", { name: disk1.name });
+      assert.ok(reply.ok);
+      return reply.value.servedBy;
+    };
+    const made = await api("POST /v1/volumes", disk1);
+    assert.ok(made.ok);
+    const by = { brick: 2, boot: 1 };
+    cluster.ok({ type: "attach", uuid: made.value.uuid, ...by, expectEpoch: 0, by });
+    assert.equal(await servedBy(), 2);
+    cluster.down(2);
+    assert.equal(await servedBy(), undefined);
+  });
+});
+
 test("the client returns a fault as a value", async () => {
   await withServer(async (address) => {
     assert.deepEqual(await clientOf(address)("GET /v1/bricks/{number}", { number: 9 }), {

@@ -92,6 +92,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       .sort((a, b) => (a.host < b.host ? -1 : 1));
     const quotaFreeBytes = quotaPoolOf(state, volume)?.freeBytes ?? sizeBytes;
     const mirror = mirrorOf(state, uuid);
+    const attachment = state.attachments[uuid];
     const named = allowed.length === 0 ? "nobody" : "named";
     return {
       name,
@@ -122,7 +123,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       encrypted: volume.keyDomain !== undefined,
       readOnly,
       source: sourceOf(volume),
-      servedBy: state.attachments[uuid]?.brick || undefined,
+      servedBy: attachment && isHeld(state, attachment) ? attachment.brick : undefined,
       access: volume.open ? "everyone" : volume.loopback ? "loopback" : named,
       allowed,
       accessVersion: volume.accessVersion ?? 0,
