@@ -376,6 +376,7 @@ test("when one of three voters is removed, the remaining two bricks have one vot
   for (const command of voterCommands(cluster.state, start)) cluster.ok(command);
   const remove = { type: "removeBrick", number: 3, drained: false, force: true } as const;
   assert.equal(cluster.refused(remove), "not_now");
+  assert.throws(() => cluster.ok(remove), /it is up, so it is not lost/);
   cluster.down(3);
   assert.equal(cluster.refused({ ...remove, force: false }), "not_now");
   cluster.ok(remove);

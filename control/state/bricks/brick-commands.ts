@@ -475,8 +475,9 @@ function neededBy(
 ): string | null {
   const { number } = brick;
   // `force` risks data, never consistency: a brick that may still act under a lease is not removed.
+  if (force && isReachable(brick)) return "it is up, so it is not lost; drain it, or stop it first";
   // A lost brick's vote is removed by a Raft membership change, which is always safe.
-  if (brick.voter && (isReachable(brick) || !force)) {
+  if (brick.voter && !force) {
     const otherwise = isReachable(brick) ? "wait" : "remove it with --lost if it cannot come back";
     return `it votes in the control plane until it is drained; drain it, or ${otherwise}`;
   }
@@ -492,7 +493,6 @@ function neededBy(
     if (held > 0)
       return `it is up and serves ${counted(held, "volume")}; drain it, or stop it first`;
   }
-  if (force && isReachable(brick)) return "it is up, so it is not lost; drain it, or stop it first";
   if (force && !acceptLoss) {
     const alone = state.shards.filter((shard) => isLastOf(state, shard, number)).length;
     if (alone > 0) {

@@ -30,7 +30,8 @@ function durationMs(text: string): number | null {
 export const durationSchema = z.string().transform((text, context) => {
   const ms = durationMs(text);
   if (ms !== null && ms > 0) return ms;
-  const message = "is not a duration: write a number and s, m, h, d or w, as in 90m or 2d";
+  const message =
+    "is not a duration: write a whole number above 0 and s, m, h, d or w, as in 90m or 2d";
   context.addIssue({ code: "custom", message });
   return z.NEVER;
 });

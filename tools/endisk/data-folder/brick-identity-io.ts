@@ -241,7 +241,8 @@ export function requireUnlocked(folder: string, brick: BrickIdentity, file: stri
 
 export function noBrickIn(folder: string): BrickStartError {
   const make = "make one with `endisk init`, or join a cluster with --join and --token-file";
-  return new BrickStartError("invalid", `${folder} holds no brick: ${make}`);
+  const mend = "if it had one, mount its disk, or put the folder back";
+  return new BrickStartError("invalid", `${folder} holds no brick: ${mend}; otherwise ${make}`);
 }
 
 /** Services repeat a brick's first command, so --join is accepted where it has done its work. */

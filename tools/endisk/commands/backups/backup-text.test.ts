@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BackupStatus } from "../../../../control/api/resources/backup-resources.ts";
 import { timeOf } from "../../../../control/api/resources/fields.ts";
-import { backupStatusText, backupsText, missingBackupsText } from "./backup-text.ts";
+import { backupStatusText, backupsText, cancelledText, missingBackupsText } from "./backup-text.ts";
 
 const wallMs = Date.UTC(2026, 11, 24, 12);
 const hour = 3_600_000;
@@ -64,4 +64,9 @@ test("a list shows project, claim and labels, without a tenant's escape sequence
   const text = missingBackupsText([{ volume: "pvc-1", project: "k8s", labels, scheduledTo: [] }]);
   assert.match(text, /^pvc-1 +NONE +NONE +k8s +shop\/db +tier=.*gold$/m);
   assert.ok(!text.includes("\u001b"));
+});
+
+test("a cancel speaks only of its repository, also if that has no backup yet", () => {
+  assert.equal(cancelledText("usb", [], wallMs), "no backup to usb is running now");
+  assert.match(cancelledText("offsite", [backupStatus], wallMs), /disk0 +offsite/);
 });

@@ -86,6 +86,12 @@ export function backupStatusText(backupStatuses: readonly BackupStatus[], wallMs
   return resourceTable(["volume", "to", "last good", "now"], rows, backupStatuses);
 }
 
+/** `left` are the volumes that still have backups in this repository. */
+export function cancelledText(repository: string, left: readonly BackupStatus[], wallMs: number) {
+  if (left.length === 0) return `no backup to ${repository} is running now`;
+  return backupStatusText(left, wallMs);
+}
+
 function stateText({ run, queued, fault, faultSince }: BackupStatus, wallMs: number): string {
   const since = faultSince === undefined ? "" : ` for ${ageText(faultSince, wallMs)}`;
   if (fault !== undefined) return `FAILED${since}: ${fault}`;

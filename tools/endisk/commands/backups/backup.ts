@@ -27,6 +27,7 @@ import {
   backupSchedulesText,
   backupStatusText,
   backupsText,
+  cancelledText,
   missingBackupsText,
 } from "./backup-text.ts";
 import { chosenRepository } from "./chosen-repository.ts";
@@ -98,7 +99,7 @@ export function addBackup(endisk: Command): void {
     const volumes = given.length === 0 ? undefined : volumesOf(given);
     const repository = await chosenRepository("--to", options.to, options);
     await askAndPrint(options, "POST /v1/backups/cancel", { volumes, repository }, ({ items }) =>
-      backupStatusText(items, Date.now()),
+      cancelledText(repository, items, Date.now()),
     );
   });
 
