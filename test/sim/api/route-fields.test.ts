@@ -68,7 +68,7 @@ async function dryRun(route: RouteName, fields: object) {
     run().then(end),
   ];
   const node = overlaid(real, {
-    control: overlaid(control, { submit }),
+    control: overlaid(control, { submit, dateMs: () => nowMs }),
     platform: overlaid(platform, { clock: overlaid(platform.clock, { wallMs: () => nowMs }) }),
     keys: { make: async () => ({ ok: true, domain: 1 }) },
     backups: overlaid(backups, { work: { ask }, keys: { seal: (...all: object[]) => note(all) } }),

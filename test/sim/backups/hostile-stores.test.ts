@@ -369,13 +369,13 @@ test("a move to an old copy of a repository names the backups and locks that sta
     until: timeOf(state.wallTimeMs + day),
   });
   site.copyAll();
-  const lastGood = async () =>
-    (await api("GET /v1/backup-status")).items.map(({ problems: _, ...status }) => status);
-  const before = await lastGood();
+  const before = await api("GET /v1/backup-status");
   await write(site);
   await backUp(site);
   const warnings = warningsIn(await site.move()).join("\n");
-  assert.deepEqual(await lastGood(), before);
+  const { problems, ...after } = (await api("GET /v1/backup-status")).items[0]!;
+  assert.deepEqual([after], before.items);
+  assert.equal(problems?.[0]?.code, "backups_damaged");
   assert.match(warnings, /lacks the newest backup of 1 volume.*\n.*1 locked backup/);
   assert.match(await problemsOf(site), /1 backup in repository r0 .* gone/);
   assert.ok(await backUp(site));
