@@ -58,6 +58,8 @@ interface BranchReaders {
   readonly direct: readonly ArrayLike<number>[];
   /** The versions (generations) of this branch that clones are based on, ascending. */
   readonly asOrigin: readonly number[];
+  /** Those of `asOrigin` that have one reader, which is a snapshot or a line of a journal. */
+  readonly soleOrigins?: ReadonlySet<number>;
   /** The highest number of copies that any reader needs. */
   readonly copies: number;
   /** The copies that readers want of these versions (generations), ascending. Null means of all. */
@@ -194,27 +196,36 @@ export class Branches {
   }
 
   /**
-   * Finds the only reader of the branch's versions (generations) in (`after`, `upTo`]. Returns a
-   * snapshot's generation, or "recoveryPoints" if only recovery points read them. Returns null if
-   * there is no reader, more than one, or a clone.
+   * Finds the only reader of the branch's versions (generations) in (`after`, `upTo`]. Returns the
+   * generation that it reads, directly or as an origin, or "recoveryPoints" if only those do.
+   *
+   * Otherwise it lists the generations whose reader may be the only one all the same: the state
+   * does not say whether a later branch has overwritten the data of its origin.
    */
   onlyReaderBetween(
     state: ClusterState,
     branch: number,
     after: number,
     upTo: number,
-  ): number | "recoveryPoints" | null {
+  ): number | "recoveryPoints" | readonly number[] {
     const found = this.#find(state, branch);
-    if (found.some(({ asOrigin }) => hasBetween(asOrigin, after, upTo))) return null;
     const isRecoveryPoint = found.some(({ direct: [, ...recoveryPoints] }) =>
       recoveryPoints.some((list) => hasBetween(list, after, upTo)),
     );
     const points = found.flatMap(({ direct: [points] }) => {
       const at = firstAbove(points!, after);
-      return [points![at], points![at + 1]].filter((point) => point !== undefined && point <= upTo);
+      return [points![at], points![at + 1]].flatMap((it) =>
+        it !== undefined && it <= upTo ? it : [],
+      );
     });
-    if (isRecoveryPoint) return points.length === 0 ? "recoveryPoints" : null;
-    return points.length === 1 ? points[0]! : null;
+    if (points.length + Number(isRecoveryPoint) > 1) return [];
+    const origins = found.flatMap(({ asOrigin }) =>
+      asOrigin.slice(firstAbove(asOrigin, after), firstAbove(asOrigin, upTo)),
+    );
+    if (origins.length === 0) return isRecoveryPoint ? "recoveryPoints" : (points[0] ?? []);
+    if (points.length === 1) return points;
+    if (isRecoveryPoint || origins.length > 1) return origins;
+    return found.some(({ soleOrigins }) => soleOrigins?.has(origins[0]!)) ? origins[0]! : origins;
   }
 
   /** The branches that a snapshot, recovery point or clone reads. */
@@ -481,14 +492,19 @@ function difference(
 function summary(branch: number, readers: readonly Reader[]): BranchReaders {
   const points = new Set<number>();
   const asOrigin = new Set<number>();
+  const soleOrigins = new Set<number>();
   const recoveryPoints: Uint32Array[] = [];
   let copies = 0;
   for (const reader of readers) {
     copies = Math.max(copies, reader.copies);
     for (const [at, point] of reader.points.entries()) {
       if (point.branch !== branch) continue;
-      if (at > 0) asOrigin.add(point.generation);
-      else if (reader.recoveryPoints === undefined) points.add(point.generation);
+      if (at > 0) {
+        const isLive = reader.points[0]!.generation === liveGeneration;
+        if (isLive || asOrigin.has(point.generation)) soleOrigins.delete(point.generation);
+        else soleOrigins.add(point.generation);
+        asOrigin.add(point.generation);
+      } else if (reader.recoveryPoints === undefined) points.add(point.generation);
       else recoveryPoints.push(reader.recoveryPoints);
     }
   }
@@ -500,6 +516,7 @@ function summary(branch: number, readers: readonly Reader[]): BranchReaders {
     form: readers.map(({ form }) => form).reduce(sharedForm),
     direct,
     asOrigin: ascending(asOrigin),
+    soleOrigins,
     pins: pinsIn(branch, readers),
   };
 }

@@ -206,7 +206,7 @@ const statsSchema = z.object({
         branch: count,
         bytes: count,
         recoveryPointBytes: count,
-        /** The bytes held by each snapshot, as pairs of its generation number and the bytes. */
+        /** The entries of `SnapshotSpace.snapshotBytes`: a generation, and its bytes. */
         snapshotBytes: z.array(z.tuple([count, count])),
       }),
     ),

@@ -19,11 +19,14 @@ interface Readers {
   readonly recoveryPoints?: readonly number[];
   /** If set, the state has a clone that was made from this generation of the volume. */
   readonly cloned?: number;
+  /** Snapshots of later branches, which rollbacks began at these generations. */
+  readonly later?: readonly number[];
   /** False if the volume was rolled back, so that it no longer writes to the tested branch. */
   readonly isWritten?: boolean;
 }
 
-function stateOf({ snapshots = [], recoveryPoints = [], cloned, isWritten = true }: Readers) {
+function stateOf(readers: Readers) {
+  const { snapshots = [], recoveryPoints = [], later = [], cloned, isWritten = true } = readers;
   const volume = (branch: number, origins: readonly Point[]) => {
     return { uuid: `uuid ${branch}`, branch, generation: 9, origins, copies: 2 };
   };
@@ -31,6 +34,10 @@ function stateOf({ snapshots = [], recoveryPoints = [], cloned, isWritten = true
   const taken = snapshots.map((generation) => {
     const point = { branch, generation, origins: [] };
     return { id: String(generation), volumes: { "uuid 1": point } };
+  });
+  const takenLater = later.map((generation, at) => {
+    const point = { branch: 4 + at, generation: 1, origins: [{ branch, generation }] };
+    return { id: `later ${at}`, volumes: { "uuid 1": point } };
   });
   const times = recoveryPoints.map((generation) => ({ generation, clusterS: 1, wallS: 1 }));
   const line = {
@@ -41,7 +48,7 @@ function stateOf({ snapshots = [], recoveryPoints = [], cloned, isWritten = true
   };
   return {
     volumes: { 1: volume(isWritten ? branch : 3, []), ...clone },
-    snapshots: taken,
+    snapshots: [...taken, ...takenLater],
     journals: recoveryPoints.length === 0 ? {} : { "uuid 1": { lines: [line] } },
     deleted: {},
     pendingSnapshots: {},
@@ -99,9 +106,23 @@ test("data shared by two snapshots counts as unique to neither", () => {
   assert.deepEqual(count({ snapshots: [2, 3] }, ...records), [2, 0]);
 });
 
-test("data that a clone also reads does not count as unique to the snapshot", () => {
-  assert.deepEqual(count({ snapshots: [3], cloned: 3 }, ...records), [2, 0]);
+test("data that a clone may also read give the snapshot an entry, but no bytes", () => {
+  assert.deepEqual(count({ snapshots: [3], cloned: 3 }, ...records), [2, 0, "3: 0"]);
   assert.deepEqual(count({ snapshots: [3], cloned: 5 }, ...records), [2, 0, "3: 1"]);
+});
+
+test("data that one snapshot reads through an origin count under that origin", () => {
+  assert.deepEqual(count({ later: [3] }, ...records), [2, 0, "3: 2"]);
+  assert.deepEqual(count({ later: [3, 5] }, ...records), [2, 0, "3: 1", "5: 0"]);
+  for (const others of [
+    { later: [3, 3] },
+    { later: [], cloned: 3 },
+    { cloned: 3 },
+    { recoveryPoints: [3] },
+  ]) {
+    assert.deepEqual(count({ later: [3], ...others }, ...records), [2, 0, "3: 0"]);
+  }
+  assert.deepEqual(count({ later: [3], snapshots: [2, 3] }, ...records), [2, 0]);
 });
 
 test("a journal's recovery points are counted together as one reader", () => {

@@ -14,7 +14,10 @@ export class SnapshotSpace {
   bytes = 0;
   /** The bytes that only the journal's recovery points reference. */
   recoveryPointBytes = 0;
-  /** The bytes that deleting each snapshot would free, keyed by the snapshot's generation. */
+  /**
+   * The bytes that have one reader, by the generation that it reads, directly or as an origin.
+   * An entry of 0 says that a reader of that generation may be the only one of some bytes.
+   */
   readonly snapshotBytes = new Map<number, number>();
 
   add({ bytes, recoveryPointBytes, snapshotBytes }: SnapshotSpace): void {
@@ -52,7 +55,8 @@ export class SnapshotSpace {
       this.bytes += bytes;
       const reader = branches.onlyReaderBetween(state, branch, after, upTo);
       if (reader === "recoveryPoints") this.recoveryPointBytes += bytes;
-      else if (reader !== null) this.#addSnapshot(reader, bytes);
+      else if (typeof reader === "number") this.#addSnapshot(reader, bytes);
+      else for (const generation of reader) this.#addSnapshot(generation, 0);
     }
   }
 }

@@ -2,6 +2,7 @@ import {
   type ClusterState,
   type JournalRecord,
   keptVolume,
+  type Point,
   type SnapshotRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
@@ -10,7 +11,8 @@ type BranchPast = BrickStats["past"]["branches"][number];
 
 /**
  * The bytes, before replication, that deleting a snapshot or journal would free. They are undefined
- * until the current primary of each of the volume's shards has counted them.
+ * until the current primary of each of the volume's shards has counted them. They are undefined
+ * in the place of 0 if data are shared with a later branch, which may have overwritten them.
  */
 export class HistoryBytes {
   readonly #state: ClusterState;
@@ -28,13 +30,10 @@ export class HistoryBytes {
   /** The bytes that only this snapshot references. */
   ofSnapshot({ volumes }: Pick<SnapshotRecord, "volumes">): number | undefined {
     if (!this.#areCounted(Object.keys(volumes))) return undefined;
-    let sum = 0;
-    for (const { branch, generation } of Object.values(volumes)) {
-      for (const { snapshotBytes } of this.#branches.get(branch) ?? []) {
-        for (const [at, bytes] of snapshotBytes) if (at === generation) sum += bytes;
-      }
-    }
-    return sum;
+    return this.#withPoints(
+      0,
+      Object.values(volumes).flatMap((part) => [part, ...part.origins]),
+    );
   }
 
   /** The bytes that only the recovery points of this volume's journal reference. */
@@ -45,7 +44,21 @@ export class HistoryBytes {
       for (const { recoveryPointBytes } of this.#branches.get(branch) ?? [])
         sum += recoveryPointBytes;
     }
-    return sum;
+    return this.#withPoints(
+      sum,
+      lines.flatMap(({ origins }) => origins),
+    );
+  }
+
+  /** Adds the bytes whose only reader reads one of the points. */
+  #withPoints(otherBytes: number, points: readonly Point[]): number | undefined {
+    const entries = points.flatMap(({ branch, generation }) =>
+      (this.#branches.get(branch) ?? []).flatMap(({ snapshotBytes }) =>
+        snapshotBytes.filter(([at]) => at === generation),
+      ),
+    );
+    const sum = entries.reduce((sum, [, bytes]) => sum + bytes, otherBytes);
+    return sum === 0 && entries.length > 0 ? undefined : sum;
   }
 
   #areCounted(uuids: readonly string[]): boolean {
