@@ -1,3 +1,4 @@
+import { withoutInlineComments } from "./inline-comments.ts";
 import type { RepositoryAccess } from "./store/repository-access.ts";
 
 /**
@@ -83,7 +84,9 @@ export function parseRecoveryFile(text: string): RepositoryAccess | null {
     const start = `${label}:`;
     const found = text.split("\n").map((line) => line.trim());
     const own = found.filter((line) => line.startsWith(start));
-    return own.map((line) => line.slice(start.length).trim()).join("\n");
+    const value = own.map((line) => line.slice(start.length).trim()).join("\n");
+    // A folder's name may look like a comment.
+    return value.startsWith("/") ? value : withoutInlineComments(value);
   };
   const address = valueAfter(lines.address);
   if (address === "") return null;

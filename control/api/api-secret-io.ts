@@ -1,3 +1,4 @@
+import { isUtf8 } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import {
   closeSync,
@@ -100,6 +101,13 @@ export function readPrivateFile(
     throw new SecretFileError(`${path} has mode ${shown}: others can read it; ${advice}`);
   }
   const bytes = read(path);
-  // Unlike toString, this drops a byte order mark.
-  return bytes && new TextDecoder().decode(bytes);
+  return bytes && secretText(bytes, path);
+}
+
+/** The text of a file with secrets, without a byte order mark, and with LF as its line end. */
+export function secretText(bytes: Buffer, source: string): string {
+  if (!isUtf8(bytes) || bytes.includes(0)) {
+    throw new SecretFileError(`${source} is not UTF-8 text; if it is UTF-16, save it as UTF-8`);
+  }
+  return new TextDecoder().decode(bytes).replace(/\r\n?/g, "\n");
 }

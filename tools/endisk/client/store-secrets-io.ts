@@ -1,12 +1,13 @@
 import { readFileSync } from "node:fs";
-import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
+import { withoutInlineComments } from "../../../brick/backup/inline-comments.ts";
+import { readPrivateFile, secretText } from "../../../control/api/api-secret-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { credentialsIn, type S3Credentials } from "./s3-credentials.ts";
 
 /** Reads the secrets of other services from files that only their owner can read. */
 
 export function readCredentials(option: string, path: string): S3Credentials {
-  const found = credentialsIn(readSecrets(option, path));
+  const found = credentialsIn(withoutInlineComments(readSecrets(option, path)));
   if (found !== null) return found;
   throw new UsageError(
     `${option} ${path} has no credentials: write the access key ID and the secret access key on two lines, or in the form of ~/.aws/credentials`,
@@ -15,7 +16,7 @@ export function readCredentials(option: string, path: string): S3Credentials {
 
 /** Reads backup servers' access tokens, one per line. The brick validates them later. */
 export function readAccessTokens(option: string, path: string): string {
-  const lines = readSecrets(option, path)
+  const lines = withoutInlineComments(readSecrets(option, path))
     .split("\n")
     .map((line) => line.trim())
     .filter((line) => line !== "" && !line.startsWith("#"));
@@ -36,15 +37,23 @@ export function dependsOnOneServer(accessTokens: string): boolean {
 export function readSecretLine(option: string, path: string): string {
   // A secret that was given in the place of its file must not be repeated in an error.
   if (path.includes("://")) throw new UsageError(`${option} takes a file that holds the URL`);
-  const text = readSecrets(option, path);
-  const line = text.replace(/[\r\n]+$/, "");
+  const line = readFreeText(option, path).replace(/\n+$/, "");
   if (/^.+$/.test(line)) return line;
   throw new UsageError(`${option} ${path} must have exactly one line`);
 }
 
+/** A password may have any character, so what looks like a comment can be neither cut nor kept. */
+export function readFreeText(option: string, path: string): string {
+  const text = readSecrets(option, path);
+  if (withoutInlineComments(text) === text) return text;
+  throw new UsageError(
+    `${option} ${path} seems to have a comment: remove it, or choose a secret without a blank before "#" or ";"`,
+  );
+}
+
 /** The path "-" is standard input, which is the way into a container. */
 export function readSecrets(option: string, path: string): string {
-  const text = path === "-" ? new TextDecoder().decode(readFileSync(0)) : readPrivateFile(path);
+  const text = path === "-" ? secretText(readFileSync(0), "standard input") : readPrivateFile(path);
   if (text === null) throw new UsageError(`${option} ${path} does not exist`);
   return text;
 }
