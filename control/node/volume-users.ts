@@ -52,15 +52,24 @@ export async function findUsers(
 }
 
 export function usersText(state: ClusterState, users: readonly User[]): string {
-  const hosts = [...Map.groupBy(users, ({ port }) => initiatorNameOf(port))];
-  const names = listText(hosts.map(([host]) => host));
-  const used = `it is used by ${names} (${counted(users.length, "session")})`;
-  const [host, away] =
-    hosts.find(([, own]) => own.every(({ awaySinceMs }) => awaySinceMs !== undefined)) ?? [];
-  if (away === undefined) return used;
-  const since = new Date(Math.max(...away.map(({ awaySinceMs }) => awaySinceMs!))).toISOString();
-  const forget = `endisk volume forget-host ${volumeByUuid(state, away[0]!.uuid)?.name} ${host}`;
-  return `${used}; ${host} has been away since ${since}, and may return with unwritten data (if it has stopped, run \`${forget}\`)`;
+  const hostsOf = (some: readonly User[]) => [
+    ...new Set(some.map(({ port }) => initiatorNameOf(port))),
+  ];
+  const open = users.filter(({ awaySinceMs }) => awaySinceMs === undefined);
+  const connected = hostsOf(open);
+  const away = users.filter(({ port }) => !connected.includes(initiatorNameOf(port)));
+  const parts =
+    open.length === 0 ? [] : [`${listText(connected)} (${counted(open.length, "session")})`];
+  if (away.length > 0) {
+    const hosts = hostsOf(away);
+    const [has, host] = hosts.length === 1 ? ["has", hosts[0]] : ["have", "HOST"];
+    const sinceMs = away.reduce((last, { awaySinceMs }) => Math.max(last, awaySinceMs!), 0);
+    const forget = `endisk volume forget-host ${volumeByUuid(state, away[0]!.uuid)?.name} ${host}`;
+    parts.push(
+      `${listText(hosts)}, which ${has} been away since ${new Date(sinceMs).toISOString()} and may return with unwritten data (for a host that has stopped, run \`${forget}\`)`,
+    );
+  }
+  return `it is used by ${parts.join(", and by ")}`;
 }
 
 /** Says which hosts use one of the volumes, or which bricks do not tell. Undefined if none. */

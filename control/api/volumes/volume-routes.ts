@@ -417,7 +417,11 @@ export const volumeRoutes = {
     forProjects: true,
     commands: ["volume forget-host"],
     input: z.object({ name, host: about(initiatorName, "the host's iSCSI name") }),
-    reply: volume,
+    reply: z.object({
+      name,
+      host: initiatorName,
+      sessions: about(count, "the old sessions that were forgotten"),
+    }),
     act: forgetHost,
   }),
 };

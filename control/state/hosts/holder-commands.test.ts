@@ -255,3 +255,17 @@ test("fenced sessions count towards the limit on holders, also those of a change
   scene.ok({ type: "forgetHost", uuid: disk, host });
   assert.equal(refusal(), null);
 });
+
+test("the fences of a volume that is gone are forgotten by its name, not by another project", () => {
+  const scene = new Scene();
+  scene.ok({ type: "createProject", name: "shop" });
+  scene.note(3, first, "open");
+  scene.note(3, "iqn.2026-11.example:other,i,0x00023d000001", "open");
+  scene.ok(deletion(disk));
+  const forget = { type: "forgetHost", name: "disk", host } as const;
+  scene.ok({ ...forget, name: "another" });
+  scene.ok({ ...forget, scope: "shop" });
+  assert.equal(scene.isBarred(first), true);
+  scene.ok(forget);
+  assert.deepEqual([scene.isBarred(first), scene.state.orphans.length], [false, 1]);
+});

@@ -14,9 +14,9 @@ import { asker, type CommandIn, id128, plainCommand } from "../command-row.ts";
 import { limits, limitsOfEach } from "../limits/limits.ts";
 import { type Fill, fillsOf, fillTexts } from "../limits/shares.ts";
 import { looseHosts, tenantOf } from "../limits/usage.ts";
-import { volumeName } from "../values.ts";
+import { projectName, volumeName } from "../values.ts";
 import { accessRule } from "./access.ts";
-import { isOfHost, isOrphaned, withoutStopped } from "./orphans.ts";
+import { isOfHost, isOrphaned, withoutStopped, withTable } from "./orphans.ts";
 
 /** The commands that add and remove the holders of volumes (brick/cluster/holders.ts). */
 
@@ -39,7 +39,13 @@ export const holderCommands = {
     changes: z.array(sessionChange).max(sessionChangesMax).readonly(),
   }),
   /** Records that a host has none of its old sessions with a volume any more. */
-  forgetHost: plainCommand(forgetHost, { uuid: id128, host: z.string().max(255) }),
+  forgetHost: plainCommand(forgetHost, {
+    uuid: id128.optional(),
+    /** In the place of `uuid`: the name that deleted or destroyed volumes had. */
+    name: volumeName.optional(),
+    project: projectName.optional(),
+    host: z.string().max(255),
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof holderCommands, Type>;
 
@@ -134,7 +140,22 @@ export function shareRefusal(state: ClusterState, volume: VolumeRecord): string 
   return `${texts.bound} is reached, with ${texts.figures}; ${texts.advice}`;
 }
 
-function forgetHost(state: ClusterState, { uuid, host }: CommandOf<"forgetHost">): Applied {
+/** Exported so that the API can say beforehand what it forgets. */
+export function forgetHost(state: ClusterState, command: CommandOf<"forgetHost">): Applied {
+  const { uuid, name, project, host } = command;
+  if (uuid === undefined) {
+    const isForgotten = (orphan: OrphanedSession) =>
+      orphan.volume === name &&
+      isOfHost(orphan.initiatorPort, host) &&
+      (project === undefined || orphan.project === project) &&
+      volumeByUuid(state, orphan.uuid) === undefined;
+    return done(
+      withTable(
+        state,
+        state.orphans.filter((orphan) => !isForgotten(orphan)),
+      ),
+    );
+  }
   const volume = volumeByUuid(state, uuid);
   if (volume === undefined) {
     return refuse(state, "unknown", `cannot forget ${host}: there is no volume ${uuid}`);

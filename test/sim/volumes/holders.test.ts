@@ -177,9 +177,10 @@ for (const [fate, befall] of Object.entries(fates)) {
       const site = scene[taking.at ?? "bern"];
       const reply = await site.ask((api) => taking.take(api, scene, false));
       const why = reply.ok ? `${name} succeeds` : reply.fault.message;
-      assert.ok(why.includes(`it is used by ${host} (1 session)`), why);
+      assert.ok(why.includes(`it is used by ${host}`), why);
       const isAway = new RegExp(`away since 20.*forget-host ${name} ${host}`).test(why);
       assert.equal(isAway, fate !== "is connected", why);
+      assert.equal(why.includes("(1 session)"), !isAway, why);
 
       await site.order((api) => taking.take(api, scene, true));
       await taking.reopen?.(scene);
@@ -194,7 +195,9 @@ for (const [fate, befall] of Object.entries(fates)) {
       await sites.run(100);
       assert.deepEqual(await bern.read(name, 0, 512), Buffer.alloc(512), name);
 
-      await bern.call("POST /v1/volumes/{name}/forget-host", { name, host });
+      const forget = () => bern.call("POST /v1/volumes/{name}/forget-host", { name, host });
+      assert.deepEqual(await forget(), { name, host, sessions: 1 });
+      assert.deepEqual(await forget(), { name, host, sessions: 0 });
       assert.equal(await logIn(), 0, name);
     }
   });
@@ -245,6 +248,13 @@ test("a kernel's initiator that closes its connection still holds the volume", a
   hold.end("closed");
   const refusal = await cluster.refusal("POST /v1/volumes/{name}/delete", { name: volumeName });
   assert.match(refusal, /away since/);
+
+  await cluster.api("POST /v1/volumes/{name}/delete", { name: volumeName, force: true });
+  await cluster.api("POST /v1/deleted-volumes/{volume}/destroy", { volume: volumeName });
+  const fenced = { name: volumeName, host: oldHost };
+  const forget = "POST /v1/volumes/{name}/forget-host";
+  assert.deepEqual(await cluster.api(forget, fenced), { ...fenced, sessions: 1 });
+  assert.match(await cluster.refusal(forget, fenced), /there is no volume/);
 });
 
 test("a write that has waited for its record does not land once its host is silent", async () => {

@@ -334,7 +334,8 @@ For a host that is allowed already, the terms that you do not name stay.`;
 
 const forgetHelp = `
 First stop the virtual machine, reboot the host, or unmount the disk and log out there.
-Then the host no longer holds the volume, and may log in again after a forced command.`;
+Then the host no longer holds the volume, and may log in again after a forced command.
+NAME may also be that of a deleted or destroyed volume.`;
 
 function addAccess(volume: Command): void {
   const everyone = "everyone at every portal, without authentication";
@@ -408,7 +409,10 @@ function addAccess(volume: Command): void {
         name: parseOption("NAME", given, volumeName),
         host: parseOption("HOST", host, initiatorNameSchema),
       };
-      const text = ({ name }: Volume) => `volume ${name} has no old session of ${fields.host}`;
+      const text = ({ sessions }: { sessions: number }) =>
+        sessions === 0
+          ? `nothing to forget: ${fields.host} is neither away nor fenced at volume ${fields.name}`
+          : `forgot ${counted(sessions, "old session")} of ${fields.host} at volume ${fields.name}`;
       await askAndPrint(options, "POST /v1/volumes/{name}/forget-host", fields, text);
     });
 }
