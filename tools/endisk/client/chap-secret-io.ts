@@ -1,6 +1,6 @@
 import { wrongSecret } from "../../../control/api/chap-secret.ts";
 import { UsageError } from "../command-line/options.ts";
-import { readFreeText } from "./store-secrets-io.ts";
+import { readSecrets } from "./store-secrets-io.ts";
 
 /**
  * Reads CHAP secrets from a private file or standard input, never from the command line, which
@@ -9,7 +9,7 @@ import { readFreeText } from "./store-secrets-io.ts";
 
 /** `file` is a path, or "-" for standard input. One trailing newline is ignored. */
 export function readChapSecret(option: string, file: string): Buffer {
-  const secret = readFreeText(option, file).replace(/\n$/, "");
+  const secret = readSecrets(option, file).replace(/\n$/, "");
   const wrong = wrongSecret(secret);
   if (wrong !== null) throw new UsageError(`${option}: ${wrong}`);
   return Buffer.from(secret, "ascii");

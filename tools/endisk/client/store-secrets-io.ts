@@ -37,18 +37,9 @@ export function dependsOnOneServer(accessTokens: string): boolean {
 export function readSecretLine(option: string, path: string): string {
   // A secret that was given in the place of its file must not be repeated in an error.
   if (path.includes("://")) throw new UsageError(`${option} takes a file that holds the URL`);
-  const line = readFreeText(option, path).replace(/\n+$/, "");
+  const line = readSecrets(option, path).replace(/\n+$/, "");
   if (/^.+$/.test(line)) return line;
   throw new UsageError(`${option} ${path} must have exactly one line`);
-}
-
-/** A password may have any character, so what looks like a comment can be neither cut nor kept. */
-export function readFreeText(option: string, path: string): string {
-  const text = readSecrets(option, path);
-  if (withoutInlineComments(text) === text) return text;
-  throw new UsageError(
-    `${option} ${path} seems to have a comment: remove it, or choose a secret without a blank before "#" or ";"`,
-  );
 }
 
 /** The path "-" is standard input, which is the way into a container. */

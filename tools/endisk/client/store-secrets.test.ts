@@ -25,8 +25,8 @@ test("a repository on one server, or without parity, cannot survive the loss of 
 const ageKey = `AGE-SECRET-KEY-1${"Q".repeat(58)}`;
 /** Each kind of file, with `@` where a comment may follow a value. */
 const kinds: [read: (option: string, path: string) => unknown, text: string][] = [
-  [readSecretLine, "grün#1@\n"],
-  [readChapSecret, "twelve bytes@\n"],
+  [readSecretLine, "grün #1\n"],
+  [readChapSecret, "twelve ;bytes\n"],
   [readCredentials, "AKIA2@\nx/y@\n"],
   [readCredentials, "[default]@\naws_access_key_id = AKIA2@\naws_secret_access_key = x/y@\n"],
   [readAccessTokens, "# ours\nendisk-backup://a@\nendisk-backup://b@\n"],
@@ -54,11 +54,11 @@ test("however an editor saves a secret, it is read the same, or the error names 
     }
     assert.throws(() => saved(Buffer.from(`ü${clean}`, "latin1")), /not UTF-8/);
     for (const commented of [" # old", "\t;old"].map((it) => text.replaceAll("@", it))) {
-      const isFreeText = read === readSecretLine || read === readChapSecret;
-      if (isFreeText) assert.throws(() => saved(commented), /comment/);
-      else assert.deepEqual(saved(commented), expected);
+      assert.deepEqual(saved(commented), expected);
     }
   }
+  fs.writeFileSync(path, kinds[0]![1]);
+  assert.equal(readSecretLine("--file", path), "grün #1");
   fs.writeFileSync(path, kinds.at(-1)![1]);
   assert.equal(readRecoveryFile(path).recoveryFile?.address, "/disk #2");
 });
