@@ -6,6 +6,7 @@ import { addCodedVolume } from "./codes/coded-volume.ts";
 import { addCodes } from "./codes/codes.ts";
 import { addFloor } from "./floor/floor.ts";
 import { addNetwork } from "./floor/network.ts";
+import { addHardware } from "./hardware/hardware-command.ts";
 import { addJobs } from "./jobs/jobs-command.ts";
 import { addGarbage } from "./large/garbage.ts";
 import { addReboot } from "./large/reboot.ts";
@@ -20,6 +21,7 @@ import { addUsedDisk } from "./used/used-command.ts";
 
 const bench = new Command("bench").description("Measure END on this machine");
 addJobs(bench);
+addHardware(bench);
 addUsedDisk(bench);
 addFloor(bench);
 addNetwork(bench);

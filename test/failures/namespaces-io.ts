@@ -56,13 +56,18 @@ export class Namespaces implements Machines {
     return ["nsenter", `--net=/run/netns/${this.#nameOf(number)}`];
   }
 
+  /** The two ends of the brick's link: one in its namespace, and one on the bridge. */
+  linkOf(number: number) {
+    const namespace = this.#nameOf(number);
+    return { namespace, inside: `${namespace}i`, outside: `${namespace}o` };
+  }
+
   #nameOf(number: number): string {
     return `endiskfail${this.#subnet}${number}`;
   }
 
   async #add(number: number, mtu: string): Promise<void> {
-    const name = this.#nameOf(number);
-    const [outside, inside] = [`${name}o`, `${name}i`];
+    const { namespace: name, inside, outside } = this.linkOf(number);
     await ip("netns", "add", name);
     await ip("link", "add", outside, "type", "veth", "peer", "name", inside);
     await ip("link", "set", outside, "master", this.#bridge, "mtu", mtu, "up");
@@ -111,7 +116,7 @@ export class Namespaces implements Machines {
   async dispose(): Promise<void> {
     for (const number of this.#numbers) {
       // Delete the link first: deleting a namespace removes its links only asynchronously.
-      await runTool("ip", ["link", "del", `${this.#nameOf(number)}o`]);
+      await runTool("ip", ["link", "del", this.linkOf(number).outside]);
       await runTool("ip", ["netns", "del", this.#nameOf(number)]);
     }
     await runTool("ip", ["link", "del", this.#bridge]);

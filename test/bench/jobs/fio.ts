@@ -33,6 +33,8 @@ export async function buildFio(say: (line: string) => void): Promise<string> {
 
 export async function runFio(options: {
   fio: string;
+  /** The command that runs fio on another machine. */
+  prefix?: readonly string[];
   /** The iSCSI URL of each session. */
   urls: readonly string[];
   /** As in `Target`. Debian's own fio then runs, because it has the rbd engine. */
@@ -50,9 +52,10 @@ export async function runFio(options: {
   try {
     const timeoutMs = job.prepares === undefined ? seconds * 1000 + slackMs : preparationMsMax;
     const args = [...fioArguments(options), "--output-format=json", `--output=${output}`];
-    const { fio, cephConfiguration } = options;
-    const [program, ...first] =
+    const { fio, cephConfiguration, prefix = [] } = options;
+    const command =
       cephConfiguration === undefined ? [fio] : ["env", `CEPH_CONF=${cephConfiguration}`, "fio"];
+    const [program, ...first] = [...prefix, ...command];
     const { code, output: said } = await runTool(program!, [...first, ...args], { timeoutMs });
     if (code !== 0) throw new Error(`fio ${job.name}: exit ${code}: ${complaints(said)}`);
     return resultOf(job, readFileSync(output, "utf8"));
@@ -98,6 +101,7 @@ export function fioArguments(options: {
   ];
   if (job.alignBytes !== undefined) args.push(`--blockalign=${job.alignBytes}`);
   if (job.isSkewed === true) args.push("--random_distribution=zoned:90/10:10/90");
+  if (job.zipf !== undefined) args.push(`--random_distribution=zipf:${job.zipf}`);
   if (job.isUnique === true) args.push("--refill_buffers=1");
   if (options.warmsUp === true || job.isUnique === true) args.push("--randrepeat=0");
   if (job.flush === true) args.push("--fsync=1");

@@ -149,7 +149,7 @@ function readResult(file: string): BenchResult {
   return orUsageError(file, () => JSON.parse(readFileSync(file, "utf8")) as BenchResult);
 }
 
-function orUsageError<T>(what: string, read: () => T): T {
+export function orUsageError<T>(what: string, read: () => T): T {
   try {
     return read();
   } catch (error) {

@@ -17,6 +17,8 @@ export interface Job {
   alignBytes?: number;
   /** Nine of ten commands go to the first tenth of the range. */
   isSkewed?: boolean;
+  /** Offsets follow a Zipf distribution with this exponent. */
+  zipf?: number;
   /** Gap after each block. */
   skipBytes?: number;
   /** Every block is new random data, and each run uses different offsets. */

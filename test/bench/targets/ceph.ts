@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MiB } from "../../../brick/sizes.ts";
 import { endProcess } from "../../harness/end-process-io.ts";
 import { freePort } from "../../harness/free-port-io.ts";
+import type { Machines } from "../../harness/real-cluster-io.ts";
 import { runTool } from "../../harness/run-tool-io.ts";
 
 /**
@@ -30,19 +31,23 @@ export interface CephOptions {
   capacityBytes: number;
   /** The memory budget of each OSD in bytes, or null for Ceph's default. */
   memory: number | null;
+  /** Gives OSD k the machine k + 1 and the block device k. By default, OSDs use files, here. */
+  hardware?: { readonly machines: Machines; readonly devices: readonly string[] };
 }
 
 export class Ceph {
   readonly #folder: string;
+  readonly #machines: Machines | undefined;
   readonly #daemons: ChildProcess[] = [];
 
-  private constructor(folder: string) {
+  private constructor({ folder, hardware }: CephOptions) {
     this.#folder = folder;
+    this.#machines = hardware?.machines;
   }
 
   /** Resolves when every placement group is active and clean. */
   static async start(options: CephOptions): Promise<Ceph> {
-    const ceph = new Ceph(options.folder);
+    const ceph = new Ceph(options);
     try {
       await ceph.#start(options);
     } catch (error) {
@@ -70,6 +75,15 @@ export class Ceph {
     await this.#run("rbd", ["snap", verb, "--no-progress", `${image}@${name}`]);
   }
 
+  /**
+   * A replica refuses to read the object that its placement group wrote last, which in a small
+   * image is nearly every one. So this writes another object to each group.
+   */
+  async letReplicasRead(): Promise<void> {
+    const objects = ["-b", "4096", "-t", "64", "--max-objects", String(8 * placementGroups)];
+    await this.#run("rados", ["-p", "rbd", "bench", "60", "write", ...objects, "--no-cleanup"]);
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.#daemons.map((daemon) => endProcess(daemon, "SIGKILL")));
   }
@@ -77,7 +91,7 @@ export class Ceph {
   async #start(options: CephOptions): Promise<void> {
     const { folder, osds } = options;
     const id = randomUUID();
-    const monitor = `v2:127.0.0.1:${await freePort()}`;
+    const monitor = `v2:${this.#machines?.host(1) ?? "127.0.0.1"}:${await freePort()}`;
     mkdirSync(join(folder, "mon"), { recursive: true });
     mkdirSync(join(folder, "mgr"));
     writeFileSync(this.configuration, settings({ ...options, id, monitor }));
@@ -96,7 +110,7 @@ export class Ceph {
       mkdirSync(join(folder, `osd.${name}`));
       await this.#run("ceph", ["osd", "new", osdId, name]);
       await this.#run("ceph-osd", ["-i", name, "--mkfs", "--osd-uuid", osdId]);
-      this.#spawn("ceph-osd", name);
+      this.#spawn("ceph-osd", name, osd + 1);
     }
     await this.#run("ceph", ["osd", "pool", "create", "rbd", String(placementGroups)]);
     await this.#settled();
@@ -127,21 +141,29 @@ export class Ceph {
     return output;
   }
 
-  #spawn(program: string, id: string): void {
+  #spawn(program: string, id: string, machine = 1): void {
     const log = openSync(join(this.#folder, `${program}-${id}.log`), "w");
-    this.#daemons.push(
-      spawn(program, ["-c", this.configuration, "-i", id, "-f"], { stdio: ["ignore", log, log] }),
-    );
+    const prefix = this.#machines?.command(machine) ?? [];
+    const [first, ...args] = [...prefix, program, "-c", this.configuration, "-i", id, "-f"];
+    this.#daemons.push(spawn(first, args, { stdio: ["ignore", log, log] }));
     closeSync(log);
   }
 
-  #logOf({ spawnargs: [program, , , , id] }: ChildProcess): string {
+  #logOf({ spawnargs }: ChildProcess): string {
+    const [program, , , , id] = spawnargs.slice(-6);
     return readFileSync(join(this.#folder, `${program}-${id}.log`), "utf8").slice(-logTailLength);
   }
 }
 
 function settings(of: CephOptions & { id: string; monitor: string }): string {
-  const { folder, id, monitor, copies, capacityBytes } = of;
+  const { folder, id, monitor, copies, capacityBytes, hardware } = of;
+  const onFiles = {
+    "bluestore block size": capacityBytes,
+    // Force the SSD settings, because virtual disks report themselves as rotating.
+    "bluestore debug enforce settings": "ssd",
+  };
+  // Real images are far larger than memory, so their data must not stay in the cache.
+  const onDevices = { "bluestore default buffered read": false };
   const lines = {
     fsid: id,
     "mon host": monitor,
@@ -155,9 +177,7 @@ function settings(of: CephOptions & { id: string; monitor: string }): string {
     "mon data": `${folder}/mon`,
     "mgr data": `${folder}/mgr`,
     "osd data": `${folder}/osd.$id`,
-    "bluestore block size": capacityBytes,
-    // Force the SSD settings, because virtual disks report themselves as rotating.
-    "bluestore debug enforce settings": "ssd",
+    ...(hardware === undefined ? onFiles : onDevices),
     "osd pool default size": copies,
     "osd pool default min size": 1,
     "osd pool default pg autoscale mode": "off",
@@ -168,8 +188,19 @@ function settings(of: CephOptions & { id: string; monitor: string }): string {
     "rbd cache": false,
     ...memorySettings(of.memory),
   };
+  const osds = (hardware?.devices ?? []).map((device, osd) =>
+    section(`osd.${osd}`, {
+      "bluestore block path": device,
+      "public addr": hardware!.machines.host(osd + 1),
+      "crush location": `root=default host=machine${osd + 1}`,
+    }),
+  );
+  return [section("global", lines), ...osds].join("");
+}
+
+function section(title: string, lines: Record<string, unknown>): string {
   const text = Object.entries(lines).map(([name, value]) => `${name} = ${value}\n`);
-  return `[global]\n${text.join("")}`;
+  return `[${title}]\n${text.join("")}`;
 }
 
 /** Below Ceph's minimum, the cache gets half of the budget. That is more than a brick's caches. */

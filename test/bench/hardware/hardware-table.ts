@@ -1,0 +1,94 @@
+import { KiB } from "../../../brick/sizes.ts";
+import { table } from "../../../tools/endisk/command-line/table.ts";
+import { median } from "../results/measured.ts";
+
+export const plainCeph = "Ceph";
+export const nearCeph = "Ceph near";
+
+/** What one run of a job has shown. `legend` explains the figures. */
+export interface Figures {
+  readonly rate: number;
+  readonly p99Ms: number;
+  readonly wireBytes: number;
+  readonly writtenBytes: number;
+  readonly readBytes: number;
+  readonly flushes: number;
+  readonly cpuUs: number;
+  readonly linkBusy: number;
+  readonly diskBusy: number;
+  readonly cpuBusy: number;
+}
+
+/** One line of the results file. */
+export interface HardwareRow extends Figures {
+  readonly hardware: string;
+  readonly scenario: string;
+  readonly job: string;
+  readonly target: string;
+  /** When the round began. Runs of one round form a pair. */
+  readonly round: string;
+  /** The other target of the pair. */
+  readonly against: string | null;
+  readonly seconds: number;
+  readonly limit: number;
+}
+
+const heads = [
+  ...["scenario", "job", "target", "runs", "rate", "/Ceph", "/pair", "limit", "%limit", "p99 ms"],
+  ...["wire", "to disk", "from", "flushes", "CPU us", "%link", "%disk", "%CPU"],
+];
+
+export const legend = `rate, limit     commands a second, scaled back to the model's full speed, as p99 is
+/Ceph           beside the better of Ceph's read policies; "near" reads from the nearest copy
+/pair           beside the other checkout of the same rounds
+wire ... from   KiB for each command: on all links, to all disks, and from them
+flushes, CPU us of all disks and storage processes, for each command; background work counts
+%link, %disk    how busy the busiest one was
+%CPU            how busy this machine was; above 90, the rate may say nothing of the model`;
+
+export function caseOf({ hardware, scenario, job }: HardwareRow): string {
+  return `${hardware}/${scenario}/${job}`;
+}
+
+/** One table for each hardware, with the median of each figure over a target's runs. */
+export function hardwareTables(rows: readonly HardwareRow[]): string {
+  const tables = [...Map.groupBy(rows, ({ hardware }) => hardware)].map(([hardware, its]) => {
+    const sorted = its.toSorted((a, b) => a.scenario.localeCompare(b.scenario));
+    const lines = [...Map.groupBy(sorted, caseOf).values()].flatMap(linesOfCase);
+    return `${hardware}\n${table(heads, lines)}`;
+  });
+  return tables.join("\n\n");
+}
+
+function linesOfCase(rows: readonly HardwareRow[]): (string | number)[][] {
+  const byTarget = Map.groupBy(rows, ({ target }) => target);
+  const cephRates = [plainCeph, nearCeph]
+    .filter((target) => byTarget.has(target))
+    .map((target) => median(byTarget.get(target)!.map(({ rate }) => rate)));
+  return [...byTarget].map(([target, runs]) => {
+    const of = (figure: keyof Figures) => median(runs.map((run) => run[figure]));
+    const { scenario, job, limit } = runs[0]!;
+    const pairRatios = runs.flatMap((run) =>
+      rows
+        .filter((other) => other.target === run.against && other.round === run.round)
+        .map((other) => run.rate / other.rate),
+    );
+    return [
+      ...[scenario, job, target, runs.length, rounded(of("rate"))],
+      cephRates.length === 0 ? "" : (of("rate") / Math.max(...cephRates)).toFixed(2),
+      pairRatios.length === 0 ? "" : median(pairRatios).toFixed(2),
+      ...[rounded(limit), percent(of("rate") / limit), rounded(of("p99Ms"))],
+      ...[of("wireBytes"), of("writtenBytes"), of("readBytes")].map((it) => rounded(it / KiB)),
+      ...[of("flushes").toFixed(2), rounded(of("cpuUs"))],
+      ...[of("linkBusy"), of("diskBusy"), of("cpuBusy")].map(percent),
+    ];
+  });
+}
+
+function rounded(value: number): number {
+  return Number(value.toFixed(value < 100 ? 1 : 0));
+}
+
+function percent(share: number): number {
+  return Math.round(100 * share);
+}

@@ -1,0 +1,71 @@
+import { GiB, KiB, MiB } from "../../../brick/sizes.ts";
+import type { Job } from "../jobs/jobs.ts";
+import { type Hardware, readShareOf } from "./hardware.ts";
+
+/** What the bench does on modelled hardware: how volumes are prepared, and which jobs follow. */
+
+function job(name: string, pattern: Job["pattern"], blockBytes: number, depth: number): Job {
+  return { name, pattern, blockBytes, depth, isUnique: true };
+}
+
+export const smallWrites = job("write-8k-d16", "randwrite", 8 * KiB, 16);
+
+/**
+ * Jobs run in this order, since large writes make a used volume new again. All are random, which
+ * lets Ceph use several OSDs at a time.
+ */
+export const hardwareJobs: readonly Job[] = [
+  job("read-1m", "randread", MiB, 8),
+  job("read-4k-d1", "randread", 4 * KiB, 1),
+  job("read-4k-d32", "randread", 4 * KiB, 32),
+  job("write-4k-d1", "randwrite", 4 * KiB, 1),
+  job("write-4k-d32", "randwrite", 4 * KiB, 32),
+  smallWrites,
+  job("mix-8k-d16", "randrw", 8 * KiB, 16),
+  { ...job("write-8k-zipf", "randwrite", 8 * KiB, 16), zipf: 1.1 },
+  { ...job("mix-8k-zipf", "randrw", 8 * KiB, 16), zipf: 1.1 },
+  job("write-64k-d1", "randwrite", 64 * KiB, 1),
+  job("write-1m", "randwrite", MiB, 8),
+];
+
+export interface Scenario {
+  /** The volumes fill two thirds of the bricks, and were overwritten once in random 8 KiB. */
+  readonly isUsed: boolean;
+  /** The machine of each volume's client. */
+  clients(machines: number): number[];
+}
+
+const lone = () => [1];
+const onEach = (machines: number) => Array.from({ length: machines }, (_, at) => at + 1);
+const outside = (machines: number) => [machines + 1];
+
+export const scenarios = {
+  new: { isUsed: false, clients: lone },
+  "new-each": { isUsed: false, clients: onEach },
+  "new-outside": { isUsed: false, clients: outside },
+  used: { isUsed: true, clients: lone },
+  "used-each": { isUsed: true, clients: onEach },
+  "used-outside": { isUsed: true, clients: outside },
+} as const satisfies Record<string, Scenario>;
+export type ScenarioName = keyof typeof scenarios;
+
+const usedShare = 0.67;
+const newSizes = { capacityBytes: 16 * GiB, dataBytes: 512 * MiB };
+
+/** The size of each brick and of each volume. */
+export function sizesOf(
+  scenario: Scenario,
+  { machines, copies }: Hardware,
+  usedBrickBytes: number,
+) {
+  const { capacityBytes, dataBytes } = scenario.isUsed
+    ? { capacityBytes: usedBrickBytes, dataBytes: (usedShare * machines * usedBrickBytes) / copies }
+    : newSizes;
+  const volumeBytes = Math.floor(dataBytes / scenario.clients(machines).length / MiB) * MiB;
+  return { capacityBytes, volumeBytes };
+}
+
+/** Compaction comes in bursts, thousands of writes apart. The jobs that cause it must span some. */
+export function defaultSeconds({ isUsed }: Scenario, job: Job): number {
+  return isUsed && readShareOf(job) < 1 && job.depth > 1 && job.blockBytes < MiB ? 60 : 10;
+}
