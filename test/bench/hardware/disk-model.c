@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <fuse_lowlevel.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -199,6 +200,10 @@ int main(int word_count, char **words) {
   struct fuse_args none = FUSE_ARGS_INIT(1, words);
   struct fuse_session *session = fuse_session_new(&none, &operations, sizeof operations, NULL);
   if (medium == MAP_FAILED || !session || fuse_session_mount(session, words[1]) != 0) return 1;
+  /* A signal to the whole bench must not take the disk away under its file system. */
+  signal(SIGINT, SIG_IGN);
+  signal(SIGTERM, SIG_IGN);
+  signal(SIGHUP, SIG_IGN);
   /* By default, Linux may prolong each wait by 50 us. */
   prctl(PR_SET_TIMERSLACK, 1000);
   struct pollfd kernel = {fuse_session_fd(session), POLLIN};

@@ -63,9 +63,23 @@ export class ModelledMachines {
     onCleanUp(() => rmSync(this.folder, { recursive: true, maxRetries: 10 }));
     this.network = network;
     this.#links = Array.from({ length: machines + 1 }, (_, at) => network.linkOf(at + 1));
-    // Passing many packets as one saves the processor. The shaper still charges for each.
-    for (const { namespace, inside } of this.#links) {
-      runSync("ip", "-n", namespace, "link", "set", inside, "gso_max_segs", "65535");
+    for (const [at, { namespace, inside }] of this.#links.entries()) {
+      const ip = (...args: string[]) => runSync("ip", "-n", namespace, ...args);
+      // Passing many packets as one saves the processor. The shaper still charges for each.
+      ip("link", "set", inside, "gso_max_segs", "65535");
+      // Machines get Debian's congestion control, whichever this one has.
+      const [subnet] = ip("route").split(" ");
+      ip(
+        "route",
+        "change",
+        subnet!,
+        "dev",
+        inside,
+        "src",
+        network.host(at + 1),
+        "congctl",
+        "cubic",
+      );
     }
     const model = buildDiskModel(this.folder);
     for (let number = 1; number <= machines; number += 1) {

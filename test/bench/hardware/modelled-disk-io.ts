@@ -29,8 +29,7 @@ export class ModelledDisk {
   constructor(program: string, folder: string, sizeBytes: number, kind: DiskKind) {
     mkdirSync(folder);
     this.#control = join(folder, "control");
-    // In its own process group it outlives a Ctrl-C, and so the file system on top of it.
-    const model = spawn(program, [folder, String(sizeBytes)], { stdio: "inherit", detached: true });
+    const model = spawn(program, [folder, String(sizeBytes)], { stdio: "inherit" });
     this.pid = model.pid!;
     onCleanUp(() => model.kill("SIGKILL"));
     waitSync("the disk's model", () => existsSync(this.#control));

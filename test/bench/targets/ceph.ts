@@ -103,7 +103,7 @@ export class Ceph {
     await this.#run("monmaptool", mapArgs);
     await this.#run("ceph-mon", ["-i", "a", "--mkfs", "--monmap", monitorMap]);
     this.#spawn("ceph-mon", "a");
-    this.#spawn("ceph-mgr", "x");
+    const manager = this.#spawn("ceph-mgr", "x");
     for (let osd = 0; osd < osds; osd += 1) {
       const name = String(osd);
       const osdId = randomUUID();
@@ -112,9 +112,15 @@ export class Ceph {
       await this.#run("ceph-osd", ["-i", name, "--mkfs", "--osd-uuid", osdId]);
       this.#spawn("ceph-osd", name, osd + 1);
     }
+    // The balancer would move data in the middle of some job.
+    await this.#run("ceph", ["config", "set", "mgr", "mgr/balancer/active", "false", "--force"]);
     await this.#run("ceph", ["osd", "pool", "create", "rbd", String(placementGroups)]);
     await this.#settled();
     await this.#run("rbd", ["pool", "init", "rbd"]);
+    if (options.hardware === undefined) return;
+    // The manager's timers are not slowed with the hardware, so its reports would weigh too much.
+    this.#daemons.splice(this.#daemons.indexOf(manager), 1);
+    await endProcess(manager, "SIGKILL");
   }
 
   async #settled(): Promise<void> {
@@ -141,12 +147,13 @@ export class Ceph {
     return output;
   }
 
-  #spawn(program: string, id: string, machine = 1): void {
+  #spawn(program: string, id: string, machine = 1): ChildProcess {
     const log = openSync(join(this.#folder, `${program}-${id}.log`), "w");
     const prefix = this.#machines?.command(machine) ?? [];
     const [first, ...args] = [...prefix, program, "-c", this.configuration, "-i", id, "-f"];
     this.#daemons.push(spawn(first, args, { stdio: ["ignore", log, log] }));
     closeSync(log);
+    return this.#daemons.at(-1)!;
   }
 
   #logOf({ spawnargs }: ChildProcess): string {
