@@ -15,14 +15,12 @@ import { addSmokeAndMirrors } from "./smoke-and-mirrors/smoke-and-mirrors.ts";
 import { addSnapshots } from "./snapshots/snapshots.ts";
 import { addColdStart } from "./start-up/cold-start.ts";
 import { addStartUp } from "./start-up/start-up.ts";
-import { addUsedDisk } from "./used/used-command.ts";
 
 /** `npm run bench`: the benchmarks that measure END on this machine. */
 
 const bench = new Command("bench").description("Measure END on this machine");
 addJobs(bench);
 addHardware(bench);
-addUsedDisk(bench);
 addFloor(bench);
 addNetwork(bench);
 addStartUp(bench);

@@ -19,7 +19,7 @@ import { type DiskKind, diskTimings } from "./hardware.ts";
 import { runOnHardware } from "./hardware-run-io.ts";
 import { caseOf, type HardwareRow, hardwareTables, legend, plainCeph } from "./hardware-table.ts";
 import { isolate } from "./machines-io.ts";
-import { hardwareJobs, type ScenarioName, scenarios } from "./scenarios.ts";
+import { fullPercentDefault, hardwareJobs, type ScenarioName, scenarios } from "./scenarios.ts";
 
 const machines = 3;
 const jobNames = hardwareJobs.map(({ name }) => name);
@@ -38,6 +38,7 @@ export function addHardware(bench: Command): void {
     .option("--link <MBIT>", "speed of each link in Mbit/s", "1000")
     .option("--copies <N>", "copies of each volume", "2")
     .option("--capacity <SIZE>", "size of each brick in the used scenarios", "512MiB")
+    .option("--full <PERCENT>", "how full those bricks are", String(fullPercentDefault))
     .option("--slowdown <N>", "factor for links, disks, and END's timers and thresholds", "10")
     .option("--ceph", "also measure Ceph by librbd")
     .option("--against <DIR>", "also measure the checkout in DIR, in pairs with this one")
@@ -109,7 +110,10 @@ function planOf(names: readonly string[], given: Given) {
     rounds: count("rounds", 99),
     jobs: hardwareJobs.filter(({ name }) => jobs.includes(name)),
     seconds: parseOptional("--seconds", given.seconds, wholeNumberSchema(1, 9999)),
-    usedBrickBytes: parseOption("--capacity", given.capacity, capacitySchema),
+    usedBricks: {
+      capacityBytes: parseOption("--capacity", given.capacity, capacitySchema),
+      fullPercent: parseOption("--full", given.full, wholeNumberSchema(10, 90)),
+    },
     metrics:
       given.metrics === undefined
         ? null

@@ -1,4 +1,4 @@
-import { GiB, MiB } from "../../../brick/sizes.ts";
+import { GiB } from "../../../brick/sizes.ts";
 import { runFio } from "../jobs/fio.ts";
 import { fillJob, type Job } from "../jobs/jobs.ts";
 import { cpuSeconds } from "../jobs/process-cost.ts";
@@ -6,7 +6,15 @@ import type { JobResult } from "../results/measured.ts";
 import { type Hardware, hardwareText, physicalLimit, readShareOf } from "./hardware.ts";
 import { type Figures, type HardwareRow, nearCeph } from "./hardware-table.ts";
 import { type Counts, ModelledMachines } from "./machines-io.ts";
-import { defaultSeconds, type ScenarioName, scenarios, sizesOf, smallWrites } from "./scenarios.ts";
+import {
+  defaultSeconds,
+  type ScenarioName,
+  scenarios,
+  scenarioText,
+  sizesOf,
+  smallWrites,
+  type UsedBricks,
+} from "./scenarios.ts";
 import { type Client, type System, startCeph, startEnd } from "./systems-io.ts";
 
 /** Prepares one system's volumes at the processor's speed, then slows it down and measures it. */
@@ -20,7 +28,7 @@ export interface HardwareRun {
   readonly scenario: ScenarioName;
   /** The same machines with different kinds of flash. They share the prepared volumes. */
   readonly hardwares: readonly Hardware[];
-  readonly usedBrickBytes: number;
+  readonly usedBricks: UsedBricks;
   readonly jobs: readonly Job[];
   readonly seconds: number | null;
   /** The `endisk` of a checkout, or null for Ceph. */
@@ -36,13 +44,13 @@ export interface HardwareRun {
 export async function runOnHardware(run: HardwareRun): Promise<void> {
   const scenario = scenarios[run.scenario];
   const first = run.hardwares[0]!;
-  const sizes = sizesOf(scenario, first, run.usedBrickBytes);
+  const sizes = sizesOf(scenario, first, run.usedBricks);
   const plan = { hardware: first, clients: scenario.clients(first.machines), ...sizes };
   const runJob = (clients: readonly Client[], job: Job, seconds = 0) => {
     const common = { fio: run.fio, job, spanBytes: sizes.volumeBytes, seconds };
     return Promise.all(clients.map((client) => runFio({ ...common, ...client })));
   };
-  const name = scenario.isUsed ? `${run.scenario} ${sizes.capacityBytes / MiB}MiB` : run.scenario;
+  const name = scenarioText(run.scenario, run.usedBricks);
   const begunMs = performance.now();
   await ModelledMachines.with(first, diskBytesFor(sizes.capacityBytes), async (machines) => {
     const system = await (run.program === null

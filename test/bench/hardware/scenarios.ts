@@ -29,7 +29,7 @@ export const hardwareJobs: readonly Job[] = [
 ];
 
 export interface Scenario {
-  /** The volumes fill two thirds of the bricks, and were overwritten once in random 8 KiB. */
+  /** The volumes fill most of the bricks, and were overwritten once in random 8 KiB. */
   readonly isUsed: boolean;
   /** The machine of each volume's client. */
   clients(machines: number): number[];
@@ -49,20 +49,31 @@ export const scenarios = {
 } as const satisfies Record<string, Scenario>;
 export type ScenarioName = keyof typeof scenarios;
 
-const usedShare = 0.67;
+/** The bricks of the used scenarios. */
+export interface UsedBricks {
+  readonly capacityBytes: number;
+  readonly fullPercent: number;
+}
+
 const newSizes = { capacityBytes: 16 * GiB, dataBytes: 512 * MiB };
 
 /** The size of each brick and of each volume. */
-export function sizesOf(
-  scenario: Scenario,
-  { machines, copies }: Hardware,
-  usedBrickBytes: number,
-) {
+export function sizesOf(scenario: Scenario, { machines, copies }: Hardware, used: UsedBricks) {
+  const storedBytes = (machines * used.capacityBytes * used.fullPercent) / 100;
   const { capacityBytes, dataBytes } = scenario.isUsed
-    ? { capacityBytes: usedBrickBytes, dataBytes: (usedShare * machines * usedBrickBytes) / copies }
+    ? { capacityBytes: used.capacityBytes, dataBytes: storedBytes / copies }
     : newSizes;
   const volumeBytes = Math.floor(dataBytes / scenario.clients(machines).length / MiB) * MiB;
   return { capacityBytes, volumeBytes };
+}
+
+export const fullPercentDefault = 67;
+
+/** The scenario's name in the results, which keeps runs on different bricks apart. */
+export function scenarioText(name: ScenarioName, used: UsedBricks): string {
+  if (!scenarios[name].isUsed) return name;
+  const full = used.fullPercent === fullPercentDefault ? "" : ` ${used.fullPercent}%`;
+  return `${name} ${used.capacityBytes / MiB}MiB${full}`;
 }
 
 /** Compaction comes in bursts, thousands of writes apart. The jobs that cause it must span some. */

@@ -100,7 +100,6 @@ export function fioArguments(options: {
     "--scramble_buffers=1",
   ];
   if (job.alignBytes !== undefined) args.push(`--blockalign=${job.alignBytes}`);
-  if (job.isSkewed === true) args.push("--random_distribution=zoned:90/10:10/90");
   if (job.zipf !== undefined) args.push(`--random_distribution=zipf:${job.zipf}`);
   if (job.isUnique === true) args.push("--refill_buffers=1");
   if (options.warmsUp === true || job.isUnique === true) args.push("--randrepeat=0");

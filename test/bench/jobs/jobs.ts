@@ -15,8 +15,6 @@ export interface Job {
   spanBytes?: number;
   /** Random offsets are multiples of this. */
   alignBytes?: number;
-  /** Nine of ten commands go to the first tenth of the range. */
-  isSkewed?: boolean;
   /** Offsets follow a Zipf distribution with this exponent. */
   zipf?: number;
   /** Gap after each block. */
@@ -58,9 +56,9 @@ const randomWrite = {
 } as const;
 const longRead = { name: "128 KiB seq. read", pattern: "read", blockBytes: 128 * KiB } as const;
 
-export const wholeRead = { name: "1 MiB seq. read", pattern: "read", blockBytes: 1 * MiB } as const;
+const wholeRead = { name: "1 MiB seq. read", pattern: "read", blockBytes: 1 * MiB } as const;
 const longWrite = { name: "1 MiB seq. write", pattern: "write", blockBytes: 1 * MiB } as const;
-export const mix = { name: "16 KiB mix 70/30", pattern: "randrw", blockBytes: 16 * KiB } as const;
+const mix = { name: "16 KiB mix 70/30", pattern: "randrw", blockBytes: 16 * KiB } as const;
 
 /**
  * A volume in use, with data that nothing can deduplicate and that outgrow the caches. The order

@@ -67,25 +67,11 @@ const sectorBytes = 512;
  * charge a whole huge page for one changed byte.
  */
 export function diskBytes(): number {
-  return sumOverDisks(9) * sectorBytes;
-}
-
-/** Read requests that the machine's disks have completed. */
-export function diskReads(): number {
-  return sumOverDisks(3);
-}
-
-function sumOverDisks(field: number): number {
   const disks = new Set(readdirSync("/sys/block").filter((name) => !/^(loop|ram|zram)/.test(name)));
   let sum = 0;
   for (const line of readFileSync("/proc/diskstats", "latin1").trim().split("\n")) {
     const fields = line.trim().split(/\s+/);
-    if (disks.has(fields[2]!)) sum += Number(fields[field]);
+    if (disks.has(fields[2]!)) sum += Number(fields[9]);
   }
-  return sum;
-}
-
-/** Bytes that all processes have sent over loopback, the client included. */
-export function loopbackBytes(): number {
-  return Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync("/proc/net/dev", "latin1"))![1]);
+  return sum * sectorBytes;
 }

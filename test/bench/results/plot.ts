@@ -1,5 +1,4 @@
-import type { UsedResult } from "../used/used-table.ts";
-import { type BenchResult, type Measured, median } from "./measured.ts";
+import type { BenchResult, Measured } from "./measured.ts";
 import { type Bar, type BarChart, barChart } from "./svg.ts";
 
 /** SVG charts for docs/performance.md, by file name. */
@@ -33,20 +32,6 @@ export function drawPlots(result: BenchResult): Map<string, string> {
   const stages = stageChart(measured, where);
   if (stages !== null) charts.push(["stages", stages]);
   return new Map(charts.map(([name, chart]) => [`${name}.svg`, barChart(chart)]));
-}
-
-/** The chart of the bench of used disks, with the median of each job's rounds. */
-export function drawUsedDisk(results: readonly UsedResult[]): string {
-  const series = [...new Set(results.map(({ target }) => target))];
-  const jobs = Map.groupBy(results, ({ usedCase, job }) => `${usedCase}: ${job}`);
-  const groups = [...jobs].map(([label, ofJob]) => ({
-    label,
-    bars: [...Map.groupBy(ofJob, ({ target }) => target)].map(([target, rounds]) =>
-      bar(median(rounds.map(({ iops }) => iops)), series.indexOf(target)),
-    ),
-  }));
-  const unit = "commands a second; a scan's have 1 MiB";
-  return barChart({ title: "An overwritten volume on full bricks", unit, series, groups });
 }
 
 function jobName({ job, depth }: Measured): string {

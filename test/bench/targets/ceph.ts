@@ -71,10 +71,6 @@ export class Ceph {
     await this.#run("rbd", ["create", name, "--size", `${sizeBytes}B`]);
   }
 
-  async changeSnapshot(verb: "create" | "rm", image: string, name: string): Promise<void> {
-    await this.#run("rbd", ["snap", verb, "--no-progress", `${image}@${name}`]);
-  }
-
   /**
    * A replica refuses to read the object that its placement group wrote last, which in a small
    * image is nearly every one. So this writes another object to each group.

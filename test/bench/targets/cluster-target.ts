@@ -48,10 +48,6 @@ export function clusterTarget(cluster: RealCluster, plan: ClusterPlan): Target {
     ),
     pids: () => bricks.map((number) => cluster.pid(number)),
     gatewayPids: () => bricks.slice(0, plan.volumes).map((number) => cluster.pid(number)),
-    snapshots: {
-      take: (name) => cluster.callApi("POST /v1/snapshots", { name, volumes: volumeNames(plan) }),
-      remove: (name) => cluster.callApi("POST /v1/snapshots/{name}/delete", { name }),
-    },
     scrape: () =>
       Promise.all(bricks.map(async (number) => new Samples(await cluster.metricsText(number)))),
   };

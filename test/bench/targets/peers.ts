@@ -55,13 +55,9 @@ export async function startCeph(plan: CephPlan): Promise<Peer> {
   try {
     const images = volumeNames(plan);
     for (const image of images) await ceph.createImage(image, plan.volumeBytes);
-    const onEachImage = (verb: "create" | "rm") => async (name: string) => {
-      for (const image of images) await ceph.changeSnapshot(verb, image, name);
-    };
     return {
       name: "Ceph",
       urls: plan.sessionUrls(volumeName),
-      snapshots: { take: onEachImage("create"), remove: onEachImage("rm") },
       cephConfiguration: ceph.configuration,
       pids: () => ceph.pids,
       scrape: async () => [],

@@ -22,15 +22,12 @@ export class RunningTarget {
     }
   }
 
-  async startEnd(
-    plan: ClusterPlan,
-    changed: RealClusterOptions = {},
-  ): Promise<Target & { cluster: RealCluster }> {
+  async startEnd(plan: ClusterPlan, changed: RealClusterOptions = {}): Promise<Target> {
     await this.stop();
     const cluster = new RealCluster({ ...clusterOptions(plan), ...changed });
     this.#running = { stop: () => cluster.dispose() };
     await cluster.start();
-    return { ...clusterTarget(cluster, plan), cluster };
+    return clusterTarget(cluster, plan);
   }
 
   async startPeer(start: (folder: string) => Promise<Peer>): Promise<Target> {

@@ -7,11 +7,6 @@ export interface Target {
   readonly urls: readonly string[];
   /** The path of ceph.conf. Ceph is reached by its own client library, which is its fastest way. */
   readonly cephConfiguration?: string;
-  /** Snapshots of all volumes, if the target has them. */
-  readonly snapshots?: {
-    take(name: string): Promise<unknown>;
-    remove(name: string): Promise<unknown>;
-  };
   pids(): number[];
   /** The bricks that serve a volume. Only END has them. */
   gatewayPids?(): number[];
