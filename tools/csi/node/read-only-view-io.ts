@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { GiB } from "../../../brick/sizes.ts";
@@ -18,7 +19,8 @@ import type { NodeDeps } from "./node-state-io.ts";
  *
  * A snapshot of a mounted file system has its newest changes in the journal, which cannot be
  * replayed on a read-only disk. Its view is a transient snapshot of the device mapper, which keeps
- * the replay's writes in a sparse file on this node. The volume itself never changes.
+ * the replay's writes in a sparse file on this node. The volume itself never changes. It may be
+ * encrypted, so dm-crypt lies between the snapshot and the file, with a key that nobody keeps.
  */
 
 /** The largest journal has 40 GiB. The file takes only the space that the replay writes. */
@@ -26,12 +28,17 @@ const replayBytesMax = 64 * GiB;
 const replayChunkSectors = 32;
 
 const nameOf = (wwn: string) => `endisk-read-only-${wwn}`;
+const cipherNameOf = (wwn: string) => `endisk-replay-${wwn}`;
 const replayFileOf = (wwn: string) => `/volumes/${wwn}.replay`;
 
 /** Returns its block device, such as "dm-1". */
 export function findReadOnlyView(host: HostMachine, wwn: string): string | undefined {
+  return findMapped(host, nameOf(wwn));
+}
+
+function findMapped(host: HostMachine, mapName: string): string | undefined {
   return namesAt(host, "/sys/block").find(
-    (name) => textAt(host, `/sys/block/${name}/dm/name`) === nameOf(wwn),
+    (name) => textAt(host, `/sys/block/${name}/dm/name`) === mapName,
   );
 }
 
@@ -56,14 +63,20 @@ export async function makeReplayView(deps: NodeDeps, wwn: string, map: Multipath
   const file = join(stateFolder, replayFileOf(wwn));
   const sizeBytes = sizeBytesOf(host, map.blockDevice);
   writeFileSync(file, "", { flag: "wx", mode: 0o600 });
-  truncateSync(file, Math.min(sizeBytes, replayBytesMax));
+  const fileBytes = Math.min(sizeBytes, replayBytesMax);
+  truncateSync(file, fileBytes);
   try {
     const loop = (await outputOf(run, "losetup", ["--find", "--show", file])).trim();
-    const target = `snapshot /dev/${map.blockDevice} ${loop} N ${replayChunkSectors}`;
+    const key = randomBytes(64).toString("hex");
+    const input = `0 ${fileBytes / 512} crypt aes-xts-plain64 ${key} 0 ${loop} 0`;
+    await outputOf(host.run, "dmsetup", ["create", cipherNameOf(wwn)], { input });
+    const changes = findMapped(host, cipherNameOf(wwn));
+    const target = `snapshot /dev/${map.blockDevice} /dev/${changes} N ${replayChunkSectors}`;
     const table = ["--table", `0 ${sizeBytes / 512} ${target}`];
     await outputOf(host.run, "dmsetup", ["create", nameOf(wwn), ...table]);
   } catch (error) {
-    const needs = "cannot replay the journal, which needs the kernel modules loop and dm_snapshot";
+    const needs =
+      "cannot replay the journal, which needs the modules loop, dm_crypt and dm_snapshot";
     throw new CsiError("FAILED_PRECONDITION", `${needs}: ${(error as Error).message}`);
   }
   return findReadOnlyView(host, wwn)!;
@@ -71,8 +84,9 @@ export async function makeReplayView(deps: NodeDeps, wwn: string, map: Multipath
 
 /** Removes either kind of view, or any part of it. Throws if the view is open. */
 export async function removeReadOnlyView({ host, run, stateFolder }: NodeDeps, wwn: string) {
-  if (findReadOnlyView(host, wwn) !== undefined) {
-    await outputOf(host.run, "dmsetup", ["remove", "--retry", nameOf(wwn)]);
+  for (const mapName of [nameOf(wwn), cipherNameOf(wwn)]) {
+    if (findMapped(host, mapName) === undefined) continue;
+    await outputOf(host.run, "dmsetup", ["remove", "--retry", mapName]);
   }
   for (const name of namesAt(host, "/sys/block")) {
     // The path's beginning changes when the container that made the device ends.
