@@ -11,7 +11,7 @@ import { nameOf, requireQemuImg } from "./qemu-img-io.ts";
 import { openSource, type Source, type SourceRequest } from "./source-io.ts";
 import { asHost, type TransferDeps, unlessAbsent, withTransfer } from "./transfer-io.ts";
 
-export interface ImportRequest extends SourceRequest {
+export interface ImportRequest extends Omit<SourceRequest, "isSecret"> {
   /** Null takes the image's size, rounded up to whole MiB. */
   readonly sizeBytes: number | null;
   /** Copies also what seems too large for the cluster. */
@@ -35,7 +35,7 @@ export async function importImage(deps: TransferDeps, request: ImportRequest): P
     throw new CommandError(exitCode.conflict, message);
   }
   await using held = new AsyncDisposableStack();
-  const image = await openSource(deps, request, held);
+  const image = await openSource(deps, { ...request, isSecret: request.volume.encrypt }, held);
   const sizeBytesMin = Math.ceil(image.sizeBytes / volumeBytesStep) * volumeBytesStep;
   const sizeBytes = request.sizeBytes ?? sizeBytesMin;
   if (sizeBytes < sizeBytesMin) {

@@ -14,7 +14,7 @@ import {
 import { sectorBytes } from "../../../brick/sizes.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
 import { UsageError } from "../command-line/options.ts";
-import { download, downloadFolder, shownUrl } from "./download-io.ts";
+import { download, shownUrl, stagingFor } from "./download-io.ts";
 import { openDrive } from "./drive-reader-io.ts";
 import {
   disguiseFault,
@@ -57,6 +57,8 @@ export interface SourceRequest {
   readonly format: ImageFormat | null;
   /** An image that seems cut short is only noted. */
   readonly acceptLoss?: boolean | undefined;
+  /** The volume is encrypted, so no copy of the image may reach a disk. */
+  readonly isSecret?: boolean | undefined;
 }
 
 export interface Source {
@@ -143,11 +145,12 @@ async function openFile(deps: Deps, request: SourceRequest, held: AsyncDisposabl
     }
     if (named === "raw" || !isForeign(uid)) return { ...local, path: heldPath(local.file), named };
     deps.note(
-      `user ${uid} could change ${name}, so it is copied to ${downloadFolder()} first; \`chown root\` avoids that`,
+      `user ${uid} could change ${name}, so it is copied to ${stagingFor(request.isSecret).folder} first; \`chown root\` avoids that`,
     );
   }
-  const file = held.use(await namelessFile(downloadFolder()));
-  await download(request.file, file, deps.signal, local?.file);
+  const staging = stagingFor(request.isSecret);
+  const file = held.use(await namelessFile(staging.folder));
+  await download(request.file, { ...staging, file }, deps.signal, local?.file);
   return { file, sizeBytes: (await file.stat()).size, sectorBytes, path: heldPath(file), named };
 }
 

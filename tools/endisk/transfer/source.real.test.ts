@@ -252,6 +252,19 @@ test("a download is checked like a file, and its failure has the reason but no s
   await assert.rejects(open(`https://${address}/a.raw`), /fetch failed: connect ECONNREFUSED/);
 });
 
+test("a download for an encrypted volume lies in memory, or is refused", async (t) => {
+  const server = createServer((_, reply) => reply.end(disk));
+  t.after(() => server.close().closeAllConnections());
+  const file = `http://${await listening(server)}/a.raw`;
+  await using held = new AsyncDisposableStack();
+  const deps = { signal: new AbortController().signal, note: () => {} };
+  const { drive } = await openSource(deps, { file, format: null, isSecret: true }, held);
+  const { filename } = drive.file as { filename: string };
+  assert.match(fs.readlinkSync(filename), /^\/dev\/shm\/.*deleted/);
+  t.mock.method(process, "availableMemory", () => MiB);
+  await assert.rejects(open(file, { isSecret: true }), /does not fit.*import that file/);
+});
+
 test("an https URL is fetched through HTTPS_PROXY", async (t) => {
   const asked: unknown[] = [];
   const proxy = createServer().on("connect", ({ url }, socket) => {
