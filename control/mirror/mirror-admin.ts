@@ -1,4 +1,5 @@
-import { volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import { type ClusterState, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
+import { mayHaveUnlistedLoss, presentLosses } from "../../brick/cluster/losses.ts";
 import {
   type MirrorRecord,
   type MirrorSettings,
@@ -49,6 +50,16 @@ function useObstacle(use: Answer["use"], override = ", or use --disconnect"): Ob
   return { why: `${use.text}; try again${override}`, waitMs: silenceMsMax };
 }
 
+/** The secondary marks as lost whatever the primary cannot read for a comparison. */
+function comparisonObstacle(state: ClusterState, volumes: MirrorWanted["volumes"], name: string) {
+  const hit = volumes
+    .map(({ uuid }) => volumeByUuid(state, uuid)!)
+    .find((it) => presentLosses(state, it).length > 0 || mayHaveUnlistedLoss(state, it));
+  if (hit === undefined) return null;
+  const has = presentLosses(state, hit).length > 0 ? "has" : "may have";
+  return `volume ${hit.name} ${has} lost data, and a comparison would mark the other site's copy of them as lost too; run \`endisk mirror failover ${name}\` there, or restore, overwrite or trim them here`;
+}
+
 const refusal = (code: CommandFault["code"], message: string): CommandResult => ({
   ok: false,
   fault: { code, message },
@@ -84,6 +95,8 @@ export class MirrorAdmin {
     const action = `cannot ${before ? "change" : "create"} mirror ${wanted.name}`;
     const fault = setFault(deps.state(), command);
     if (fault !== null) return refusal(fault.code, `${action}: ${fault.message}`);
+    const why = wanted.compareAll ? comparisonObstacle(deps.state(), volumes, wanted.name) : null;
+    if (why !== null) return refusal("not_now", `${action}: ${why}`);
     const added = volumes.filter(({ uuid }) => mirrorOf(deps.state(), uuid) === undefined);
     if (added.length === 0) return submit(command);
     const branches = added.map(({ uuid }) => volumeByUuid(deps.state(), uuid)!.branch);

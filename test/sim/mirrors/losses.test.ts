@@ -110,6 +110,10 @@ test("a failover mends what the primary has lost and the secondary has", async (
   await lose(scene, bern, "precious");
   await reconnect(scene);
   assert.deepEqual([await stateAt(bern), await stateAt(oslo)], ["damaged", "ok"]);
+  await assert.rejects(
+    bern.call("POST /v1/mirrors/{name}/set", { name, compareAll: true }),
+    /volume data has lost data.*endisk mirror failover/,
+  );
   await scene.failOver(oslo, false);
   await scene.untilInSync(oslo);
   await assertHas(scene, bern, grainOf("precious"));
