@@ -164,7 +164,10 @@ async function changeRepository(admin: Admin, known: RepositoryRecord, asked: Ne
   return withRecoveryFile(admin, name).catch(() => withRecoveryFile(admin, name, false));
 }
 
-/** Finds what a repository's new place lacks. That is no refusal: the old place may be lost. */
+/**
+ * Finds what a repository's new place lacks. That is no refusal: the old place may be lost. A copy
+ * has END's record of each lock but not the store's own, so this locks those backups again.
+ */
 async function compareCopy(admin: Admin, copy: RepositoryRecord) {
   const { state } = admin;
   const listed = await work(admin, copy, { name: "list" });
@@ -174,7 +177,12 @@ async function compareCopy(admin: Admin, copy: RepositoryRecord) {
       ({ repository, snapshot, uuid }) => repository === copy.id && !present.has(snapshot + uuid),
     )
     .map((known) => goneCommand(state, known, listed));
-  const lockedCount = listed.filter(({ lockedUntilMs }) => lockedUntilMs > admin.wallMs()).length;
+  let lockedCount = 0;
+  for (const { backup, lockedUntilMs: untilMs } of listed) {
+    if (untilMs <= admin.wallMs()) continue;
+    const reply = await admin.node.backups.work.ask(copy, { name: "lock", backup, untilMs });
+    if (!reply.ok || !reply.value) lockedCount += 1;
+  }
   return { found: { goneCount: notes.length, lockedCount }, notes };
 }
 

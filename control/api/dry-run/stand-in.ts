@@ -116,9 +116,10 @@ function backupsStandIn({ backups, number }: BrickNode, trial: Trial): BrickNode
             : `${place} loses the data that no backup has used for a day; every backup stays`,
         );
         return { ok: true, value: {} };
+      case "lock":
+        return { ok: true, value: true };
       case "initialize":
       case "test":
-      case "lock":
         return end();
       default:
         return unknown(work.name);

@@ -135,7 +135,7 @@ function moveWarnings(name: string, { found }: CommandOf<"changeRepository">): E
     goneCount > 0 &&
       `lacks the newest backup of ${counted(goneCount, "volume")}: copy the rest before you delete the old place, and back up again`,
     lockedCount > 0 &&
-      `has ${counted(lockedCount, "locked backup")}, but a copy loses Object Lock: renew that with \`endisk backup lock\` and a later time`,
+      `has ${counted(lockedCount, "locked backup")} that its store does not protect: \`endisk backup lock\` says why`,
   ];
   return losses.filter(Boolean).map((loss) => {
     const text = `the new place of repository ${name} ${loss}`;

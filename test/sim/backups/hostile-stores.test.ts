@@ -345,7 +345,8 @@ async function beginCopied(encrypt = true) {
   copyAll();
   const list = async () => (await cluster.api("GET /v1/backups", { repository: "r0" })).items;
   const key = cluster.node(1).backups.keys.accessTo(cluster.state.repositories.r0!)!.identity;
-  const move = () => cluster.ask("POST /v1/repositories", { name: "r0", address: "/srv/1", key });
+  const move = (more = {}) =>
+    cluster.ask("POST /v1/repositories", { name: "r0", address: "/srv/1", key, ...more });
   const first = { repository: "r0", backup: (await list())[0]!.id };
   return { ...site, store, copyAll, list, move, first };
 }
@@ -361,6 +362,22 @@ test("a lock that the store cannot enforce comes with a warning, also if repeate
   assert.deepEqual(await lock(), []);
 });
 
+test("a move locks the same objects in the new place, and a dry run locks none", async () => {
+  const { cluster, stores, first, copyAll, move } = await beginCopied();
+  const until = timeOf(cluster.state.wallTimeMs + day);
+  await cluster.api("POST /v1/backups/{backup}/lock", { ...first, until });
+  copyAll();
+  const locksIn = (at: number) =>
+    [...stores[at]!.objects].flatMap(([name, it]) =>
+      it.lockedUntilMs ? [name, it.lockedUntilMs] : [],
+    );
+  assert.ok((await move({ dryRun: true })).ok);
+  assert.deepEqual(locksIn(1), []);
+  assert.deepEqual(warningsIn(await move()), []);
+  assert.notDeepEqual(locksIn(0), []);
+  assert.deepEqual(locksIn(1), locksIn(0));
+});
+
 test("a move to an old copy of a repository names the backups and locks that stay behind", async () => {
   const site = await beginCopied();
   const { api, state } = site.cluster;
@@ -369,6 +386,7 @@ test("a move to an old copy of a repository names the backups and locks that sta
     until: timeOf(state.wallTimeMs + day),
   });
   site.copyAll();
+  site.stores[1]!.faults.canLock = false;
   const before = await api("GET /v1/backup-status");
   await write(site);
   await backUp(site);
