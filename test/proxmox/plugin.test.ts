@@ -270,6 +270,27 @@ test("only the guest's owner takes a disk from another node, and never from anot
   }
 });
 
+test("a disk belongs to the node whose guest uses it, whatever number its name has", async (t) => {
+  const [disk] = await call("alloc_image fast 151 raw - 1024");
+  const nodes = join(pve.folder, "nodes");
+  t.after(() => rmSync(nodes, { recursive: true }));
+  const configure = (folder: string, guest: number, key: string) => {
+    mkdirSync(join(nodes, folder), { recursive: true });
+    writeFileSync(join(nodes, folder, `${guest}.conf`), `${key}: fast:${disk},size=1M\n`);
+  };
+  const atNode = await pve.logIn(`fast.${disk}`);
+  pve.setFacts({ owners: { 151: "a", 152: "b" }, online: { a: true, b: true } });
+  configure("b/qemu-server", 152, "scsi1");
+  await assert.rejects(call(`free_image fast ${disk}`), /is active on node b/);
+  configure("a/lxc", 153, "mp0");
+  await assert.rejects(call(`free_image fast ${disk}`), /is active on node b/);
+  pve.setFacts({ owners: { 151: "b" }, online: { a: true, b: true } });
+  configure("b/qemu-server", 152, "unused0");
+  await call(`free_image fast ${disk}`);
+  assert.notEqual(await atNode.write("late"), "good");
+  await atNode.logOut();
+});
+
 test("a storage's settings are checked, and reach its new disks", async () => {
   const set = (...args: string[]) => pve.run("pvesm", "set", "safe", ...args);
   await assert.rejects(pve.add("safe", "--encrypt", "--compress"), /encrypted/);

@@ -11,6 +11,7 @@ use v5.36;
 use parent 'PVE::Storage::Plugin';
 
 use Fcntl qw(O_RDONLY O_WRONLY SEEK_END SEEK_SET);
+use File::Glob qw(bsd_glob);
 use IO::Handle;
 use IO::Select;
 use JSON::PP;
@@ -23,6 +24,7 @@ use PVE::INotify;
 
 our $socket_path = '/run/endisk-proxmox/agent.sock';
 our $token_folder = '/etc/pve/priv/storage';
+our $nodes_folder = '/etc/pve/nodes';
 our $link_folder = '/dev/endisk';
 # Two calls under one lock of Proxmox share this deadline.
 our $lock_deadline;
@@ -338,7 +340,7 @@ sub call ($id, $cfg, $method, $fields = {}, $seconds = $seconds_max{change}) {
     @request{qw(storage settings)} = ($id, settings_in($cfg));
     my $reason;
     for (my $pause = 0.1; ; $pause = min(2 * $pause, $seconds_max{pause})) {
-        $request{nodes} = node_facts($request{disk}, $request{nodes}) if $request{disk};
+        $request{nodes} = node_facts(\%request) if $request{disk};
         # The agent gives up a little earlier, so that its reason arrives.
         $request{timeoutMs} = int(900 * max(0, $deadline - now()));
         if (my $line = exchange(encode_json(\%request) . "\n", $deadline)) {
@@ -359,20 +361,35 @@ sub call ($id, $cfg, $method, $fields = {}, $seconds = $seconds_max{change}) {
 
 # By these the agent decides which nodes it may fence (see fencing.ts). A call that has waited while
 # this node was cut off must not take the disk from the guest's new node.
-sub node_facts ($disk, $before) {
+sub node_facts ($request) {
+    my ($id, $disk, $method, $before) = $request->@{qw(storage disk method nodes)};
     my $guest = (__PACKAGE__->parse_volname($disk))[2];
     PVE::Cluster::cfs_update();
     my $members = PVE::Cluster::get_members() // {};
     my $guests = (PVE::Cluster::get_vmlist() // {})->{ids} // {};
-    my $owner = ($guests->{$guest} // {})->{node};
+    my $here = PVE::INotify::nodename();
+    my @users = nodes_that_use("$id:$disk");
+    my $owner = @users ? $users[0] : ($guests->{$guest} // {})->{node};
+    # Guests on several nodes share the disk. Each may fence dead nodes, and none may take it away.
+    $owner = $method eq 'activate' && (any { $_ eq $here } @users) ? $here : undef if @users > 1;
     my $has_quorum = PVE::Cluster::check_cfs_quorum(1) ? JSON::PP::true : JSON::PP::false;
     if ($before) {
         die "guest $guest has moved meanwhile\n" if ($before->{owner} // '') ne ($owner // '');
         die "this node has lost Proxmox's quorum\n" if $before->{hasQuorum} && !$has_quorum;
     }
     my @online = grep { $members->{$_}{online} } keys %$members;
-    my $here = PVE::INotify::nodename();
     return { here => $here, owner => $owner, online => \@online, hasQuorum => $has_quorum };
+}
+
+# Any guest can be given any disk, so the number in a disk's name does not say where it is used.
+sub nodes_that_use ($volume) {
+    my %nodes;
+    for my $path (bsd_glob("$nodes_folder/*/{qemu-server,lxc}/*.conf")) {
+        open(my $file, '<', $path) or next;
+        next if !any { /^(?!unused)\w+: *(?:.*[,=])?\Q$volume\E(?:,|$)/ } <$file>;
+        $nodes{ (split m{/}, $path)[-3] } = 1;
+    }
+    return keys %nodes;
 }
 
 # Returns the reply's line, or nothing if the connection breaks or the time is up.

@@ -16,7 +16,10 @@ const nodeName = z
   .regex(/^[a-z0-9-]{1,63}$/i, "is not a node's name")
   .toLowerCase();
 
-/** What Proxmox says at the time of a call. `owner` is null if there is no such guest. */
+/**
+ * What Proxmox says at the time of a call. `owner` is the node of the guest whose configuration has
+ * the disk, or else of the guest in the disk's name. It is null if there is no one such node.
+ */
 export const nodeFacts = z.object({
   here: nodeName,
   owner: nodeName.nullable(),

@@ -17,6 +17,7 @@ our $plugin = 'PVE::Storage::Custom::EndiskPlugin';
 ($PVE::Storage::Custom::EndiskPlugin::socket_path) = $ENV{PVE_SOCKET} =~ /(.*)/ if $ENV{PVE_SOCKET};
 ($PVE::Storage::Custom::EndiskPlugin::link_folder) = $ENV{PVE_LINKS} =~ /(.*)/ if $ENV{PVE_LINKS};
 $PVE::Storage::Custom::EndiskPlugin::token_folder = "$PVE::Cluster::folder/priv/storage";
+$PVE::Storage::Custom::EndiskPlugin::nodes_folder = "$PVE::Cluster::folder/nodes";
 die "run this with perl -T\n" if !${^TAINT};
 die "the plugin has another API version\n" if $plugin->api != APIVER;
 die "a property may collide\n" if grep { !/^endisk-/ } keys $plugin->properties->%*;
