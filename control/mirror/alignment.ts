@@ -31,20 +31,29 @@ export async function alignVolumes(deps: ServingDeps, site: string, asked: Follo
 }
 
 /**
- * Follows a rise of the primary's copies, once: this site's admin may lower them again. A fall does
- * not follow, or the other site could weaken the snapshots here. Call it before `followMirror`,
- * which records the new number.
+ * Follows a rise of the primary's copies, and a change of its code or compression, once: this
+ * site's admin may choose otherwise. A fall of the copies does not follow, or the other site could
+ * weaken the snapshots here. Call it before `followMirror`, which records the new values.
  */
-export async function raiseCopies(deps: ServingDeps, site: string, asked: Follow): Promise<void> {
+export async function followProtection(deps: ServingDeps, site: string, asked: Follow) {
   for (const described of asked.volumes) {
-    const [state, { id, copies }] = [deps.state(), described];
-    const { copiesThere = copies } =
-      state.mirrors[asked.id]?.members.find((it) => it.id === id) ?? {};
+    const [state, { id, dataFragments: k = 1, compress = false }] = [deps.state(), described];
+    const {
+      copiesThere = described.copies,
+      dataFragmentsThere = k,
+      compressThere = compress,
+    } = state.mirrors[asked.id]?.members.find((it) => it.id === id) ?? {};
     const volume = memberVolume(state, asked.id, id);
-    if (volume === undefined || copies <= Math.max(copiesThere, volume.copies)) continue;
-    const { dataFragments = 1 } = inheritedForm(state, described);
-    const command = { type: "protectVolume", name: volume.uuid, copies, dataFragments } as const;
-    await attemptFor(deps, site, asked.id, command);
+    if (volume === undefined) continue;
+    const command = { type: "protectVolume", name: volume.uuid } as const;
+    const hasRisen = described.copies > Math.max(copiesThere, volume.copies);
+    if (hasRisen || k !== dataFragmentsThere) {
+      const copies = hasRisen ? described.copies : volume.copies;
+      const { dataFragments = 1 } = inheritedForm(state, { ...described, copies });
+      await attemptFor(deps, site, asked.id, { ...command, copies, dataFragments });
+    }
+    if (compress !== compressThere)
+      await attemptFor(deps, site, asked.id, { ...command, compress });
   }
 }
 

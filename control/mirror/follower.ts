@@ -17,7 +17,7 @@ import { isOpenTo, offeredVolume, withPrimaryNames } from "../state/mirrors/mirr
 import { adoptionObstacle } from "../state/mirrors/mirror-volume-commands.ts";
 import { pendingKeyLifeMs } from "../state/volumes/pending-keys.ts";
 import { takenName } from "../state/volumes/volume-commands.ts";
-import { alignVolumes, raiseCopies, renamable } from "./alignment.ts";
+import { alignVolumes, followProtection, renamable } from "./alignment.ts";
 import {
   type Answer,
   type Description,
@@ -114,7 +114,7 @@ export class Follower {
     if (typeof before === "string") return { redirect: before };
     await before?.drain();
     await this.#check(site, asked, 0);
-    await raiseCopies(deps, site, asked);
+    await followProtection(deps, site, asked);
     const loss = before && (await this.#prepareLoss(before, asked));
     await commit(deps, { ...command, ...(loss && { loss }) }, site);
     // A new volume may need the name that another one gives up.
@@ -270,13 +270,17 @@ export class Follower {
 type DescribedVolume = Description["volumes"][number];
 
 function memberFor(state: ClusterState, volume: DescribedVolume) {
-  const { id, isRemoteSync, name, project, copies } = volume;
+  const { id, isRemoteSync, name, project, copies, dataFragments = 1, compress = false } = volume;
   const there = { nameThere: name, ...(project && { projectThere: project }) };
   return {
     id,
     isRemoteSync,
     ...there,
-    ...(hasFeature(state, "keptCopies") && { copiesThere: copies }),
+    ...(hasFeature(state, "keptCopies") && {
+      copiesThere: copies,
+      dataFragmentsThere: dataFragments,
+      compressThere: compress,
+    }),
   };
 }
 

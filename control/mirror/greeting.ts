@@ -137,17 +137,9 @@ export function describe(state: ClusterState, mirror: Described): Description {
   const { id, name, settings, members } = mirror;
   const volumes = members.map(({ id, uuid, isRemoteSync }) => {
     const volume = volumeByUuid(state, uuid)!;
-    const { sizeBytes, dataFragments, compress, keyDomain } = volume;
-    const form = { ...(dataFragments && { dataFragments }), ...(compress && { compress }) };
+    const { sizeBytes, keyDomain } = volume;
     const traits = { ...traitsOf(state, volume), labels: recoded(volume.labels, "utf8", "base64") };
-    return {
-      id,
-      isRemoteSync,
-      sizeBytes,
-      ...traits,
-      ...form,
-      isEncrypted: keyDomain !== undefined,
-    };
+    return { id, isRemoteSync, sizeBytes, ...traits, isEncrypted: keyDomain !== undefined };
   });
   return { id, name, settings, volumes };
 }

@@ -80,8 +80,10 @@ export async function refresh(deps: ServingDeps): Promise<void> {
 
 /** What each session passes on of a volume, though a change of it makes no new revision. */
 export function traitsOf(state: ClusterState, volume: VolumeRecord) {
-  const { name, project, labels, copies } = volume;
-  return { name, project, labels, copies, hasLosses: presentLosses(state, volume).length > 0 };
+  const { name, project, labels, copies, dataFragments, compress } = volume;
+  const form = { ...(dataFragments && { dataFragments }), ...(compress && { compress }) };
+  const hasLosses = presentLosses(state, volume).length > 0;
+  return { name, project, labels, copies, hasLosses, ...form };
 }
 
 /** What a brick knows of a mirror while it serves it, under one epoch and so in one role. */

@@ -71,8 +71,10 @@ export interface MirrorMember {
   readonly nameThere?: string | undefined;
   /** At a secondary: the volume's project at the primary, if it has one. */
   readonly projectThere?: string | undefined;
-  /** At a secondary: the copies that the volume had at the primary, as of the last session. */
+  /** At a secondary: the primary's copies, code and compression, as of the last session. */
   readonly copiesThere?: number | undefined;
+  readonly dataFragmentsThere?: number | undefined;
+  readonly compressThere?: boolean | undefined;
   /** Until an adopted volume is copied: the id of the snapshot that keeps what it had before. */
   readonly adoption?: string;
 }

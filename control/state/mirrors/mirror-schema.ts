@@ -49,6 +49,8 @@ export const followedMember = z.object({
   nameThere: volumeName.optional(),
   projectThere: projectName.optional(),
   copiesThere: counter.optional(),
+  dataFragmentsThere: counter.optional(),
+  compressThere: z.boolean().optional(),
 });
 
 export const sessionId = z.tuple([counter, counter]).readonly() satisfies z.ZodType<SessionId>;

@@ -6,6 +6,7 @@ import { faultText, sessionMessage } from "../../../brick/mirror/mirror-session.
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { askSite, describe, type Follow } from "../../../control/mirror/greeting.ts";
 import { checkState } from "../../../control/state/testing/check-state.ts";
+import { sized } from "../../tiers/run-size.ts";
 import { MirrorScene, name, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
 
@@ -261,4 +262,21 @@ test("more copies follow to the secondary, fewer do not, and its own choice stay
   await bern.call(rename, { name: "log", to: "old" });
   await scene.until(() => "old" in oslo.state.volumes, 20_000);
   assert.equal(oslo.state.volumes.data!.copies, 1);
+});
+
+test("a change of compression or code follows once, and the secondary's own choice stays", async () => {
+  const size = sized({ gate: { bricks: 1, copies: 1 }, release: { bricks: 3, copies: 2 } });
+  const { bern, oslo, sites } = await MirrorScene.begin("async", hourly, size);
+  const formAfter = async (site: SimSite, form: { compress?: boolean; code?: "2+1" | "off" }) => {
+    await site.call("POST /v1/volumes/{name}/set", { name: "data", ...form });
+    await sites.run(7000);
+    const { compress, dataFragments } = oslo.state.volumes.data!;
+    return [compress, dataFragments];
+  };
+  assert.deepEqual(await formAfter(bern, { compress: true }), [true, undefined]);
+  assert.deepEqual(await formAfter(oslo, { compress: false }), [undefined, undefined]);
+  // A code needs three bricks.
+  if (size.bricks < 3) return;
+  assert.deepEqual(await formAfter(bern, { code: "2+1" }), [undefined, 2]);
+  assert.deepEqual(await formAfter(bern, { code: "off" }), [undefined, undefined]);
 });
