@@ -29,6 +29,8 @@ for (const [cause, condition, defaultMs, setMs] of waits) {
     assert.deepEqual([dueAfter(defaultMs - 1), dueAfter(defaultMs)], [undefined, "beginRebuild"]);
     cluster.ok({ type: "setSettings", lostAfterSeconds: 7200 });
     assert.deepEqual([dueAfter(setMs - 1), dueAfter(setMs)], [undefined, "beginRebuild"]);
+    cluster.ok({ type: "setSettings", lostAfterSeconds: null });
+    assert.deepEqual(cluster.state.settings, {});
   });
 }
 

@@ -101,6 +101,7 @@ function settingsEvents(command: Command): EventDraft[] {
   const changes = [
     percent && `background work gets ${percent} % of a brick's time`,
     seconds && `a brick counts as lost after ${durationText(1000 * seconds)}`,
+    seconds === null && "a brick that is down gets the default waits",
     balanceVolumes !== undefined && `volume balancing is ${balanceVolumes ? "on" : "off"}`,
   ];
   const text = `from now on ${changes.filter(Boolean).join(", and ")}`;

@@ -17,10 +17,10 @@ export const lostAfterSeconds = z
   .max(30 * 24 * 3600, lostAfterRule);
 
 export const settingsCommands = {
-  /** Changes the settings that it names. */
+  /** Changes the settings that it names. A null, from feature level 2, restores the default. */
   setSettings: plainCommand(setSettings, {
     backgroundPercent: backgroundPercent.optional(),
-    lostAfterSeconds: lostAfterSeconds.optional(),
+    lostAfterSeconds: lostAfterSeconds.nullish(),
     balanceVolumes: z.boolean().optional(),
   }),
 };
@@ -29,10 +29,11 @@ function setSettings(
   state: ClusterState,
   { backgroundPercent, lostAfterSeconds, balanceVolumes }: CommandIn<typeof settingsCommands>,
 ): Applied {
+  const { lostAfterMs: _, ...others } = state.settings ?? {};
   const settings = {
-    ...state.settings,
+    ...(lostAfterSeconds === null ? others : state.settings),
     ...(backgroundPercent !== undefined && { backgroundPercent }),
-    ...(lostAfterSeconds !== undefined && { lostAfterMs: 1000 * lostAfterSeconds }),
+    ...(lostAfterSeconds && { lostAfterMs: 1000 * lostAfterSeconds }),
     ...(balanceVolumes !== undefined && { balanceVolumes }),
   };
   if (!isDeepStrictEqual(settings, state.settings ?? {})) return done({ ...state, settings });

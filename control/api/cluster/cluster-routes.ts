@@ -4,6 +4,7 @@ import {
   backgroundPercentDefault,
   rebalanceModes,
 } from "../../../brick/cluster/records/settings.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { jobsOf, startedJobs } from "../../health/jobs.ts";
 import { absenceTimingOf } from "../../membership/absence.ts";
 import { medianDateMs } from "../../membership/cluster-clock.ts";
@@ -38,7 +39,9 @@ const settings = z.object({
   balanceVolumes: overview.shape.balanceVolumes,
 });
 export type Settings = z.infer<typeof settings>;
-const someSettings = settings.partial();
+const someSettings = settings.partial().extend({
+  lostAfterSeconds: about(lostAfterSeconds.nullish(), "replaces both waits; null: the defaults"),
+});
 
 const trace = z.object({
   name: z.string(),
@@ -75,6 +78,10 @@ async function changeSettings(
     }
     // Setting the default would lengthen the wait for a silent brick to a day.
     if (changes.lostAfterSeconds === present.lostAfterSeconds) delete changes.lostAfterSeconds;
+  }
+  if (changes.lostAfterSeconds === null && !hasFeature(await admin.fresh(), "earlyRebuild")) {
+    const why = "the default waits need feature level 2: run `endisk upgrade --finish` first";
+    throw new Refusal("conflict", `cannot change the settings: ${why}`);
   }
   await admin.submit({ type: "setSettings", ...changes });
   return showSettings(admin);

@@ -48,7 +48,7 @@ export function addCluster(endisk: Command): void {
     )
     .option(
       "--lost-after <DURATION>",
-      "rebuild the data of a brick that has been down for this long, 10m to 30d (at first 30m, and 1d after a planned stop)",
+      "rebuild the data of a brick that has been down for this long, 10m to 30d, or default: 30m, and 1d after a planned stop",
     )
     .option(
       "--balance-volumes <on|off>",
@@ -60,13 +60,16 @@ export function addCluster(endisk: Command): void {
     ["endisk cluster set --lost-after 2h", "waits two hours for any brick that is down"],
   ).action(async (options: SetOptions) => {
     const percent = parseOptional("--background", options.background, percentSchema);
-    const seconds = parseOptional("--lost-after", options.lostAfter, secondsSchema);
+    const isDefault = options.lostAfter === "default";
+    const seconds = isDefault
+      ? null
+      : parseOptional("--lost-after", options.lostAfter, secondsSchema);
     const balances = parseOptional("--balance-volumes", options.balanceVolumes, switchSchema);
-    if (percent === null && seconds === null && balances === null)
+    if (percent === null && options.lostAfter === undefined && balances === null)
       throw new UsageError("give --background, --lost-after or --balance-volumes");
     const changes = {
       backgroundPercent: percent ?? undefined,
-      lostAfterSeconds: seconds ?? undefined,
+      lostAfterSeconds: isDefault ? null : (seconds ?? undefined),
       balanceVolumes: balances ?? undefined,
     };
     await askAndPrint(options, "POST /v1/settings", changes, settingsText);
