@@ -30,6 +30,12 @@ test("deleting a volume explains why a nearly full cluster destroyed it at once"
   assert.match(deletionText("db", undefined, false), /nearly full; it cannot be restored$/);
 });
 
+test("a removed brick is no longer listed as full", () => {
+  const full = { ...brick(1, 1), usedBytes: 0, capacityBytes: 0, full: true };
+  assert.match(bricksText([{ ...full, status: "up" }]), /up, full/);
+  assert.doesNotMatch(bricksText([{ ...full, status: "removed" }]), /full/);
+});
+
 test("the list of bricks shows the condition, device class and volume count of each", () => {
   const usual = { ...brick(1, 1), usedBytes: 0, capacityBytes: 0, servedVolumes: 12 };
   const text = bricksText([

@@ -212,7 +212,7 @@ function memoryText({ memoryBytes, memoryBytesMax }: Brick): string {
 function statusWord({ status, full, spare, witness, rebalancing, condition }: Brick): string {
   if (condition) return `${status}, ${condition.replace("_", " ")}`;
   if (witness) return `${status}, witness`;
-  if (full) return `${status}, full`;
+  if (full && status !== "removed") return `${status}, full`;
   if (spare) return `${status}, spare`;
   return rebalancing ? `${status}, rebalancing` : status;
 }
