@@ -1,11 +1,13 @@
 import { assert } from "../assert.ts";
 import { LatencyHistogram } from "../metrics/latency-histogram.ts";
 import { StageTimes, stage } from "../metrics/stage-times.ts";
-import type { Platform } from "../platform/platform.ts";
+import type { Platform, TimerHandle } from "../platform/platform.ts";
 import { type BatchRecord, batchBytesMax, batchRecordsMax, encodeBatch } from "./batch.ts";
 import { alignUp, batchAlignBytes, batchHeaderBytes, recordBytesInBatch } from "./batch-format.ts";
+import type { CommitPace, Urgency } from "./commit-pace.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import type { Segments } from "./segments.ts";
+import { type SideWrite, writeBeside } from "./side-writes.ts";
 import type { Claim } from "./space-claims.ts";
 
 const slowFlushMs = 500;
@@ -19,16 +21,14 @@ export interface RecordLocation {
 }
 
 /** A record to be appended. */
-export interface LogRecord extends BatchRecord {
+export interface LogRecord extends BatchRecord, Urgency {
   readonly claim: Claim;
   /** Records of the same stream, such as those of one shard, are never reordered. */
   readonly stream: number;
-  /** True if no host waits for the record, as with a copy made by repair. */
-  readonly isBackground?: boolean;
-  /** True if the record is part of work that frees space. */
-  readonly isUpkeep?: boolean;
   /** A write elsewhere that is part of the record. The commit ends only once that is durable. */
   readonly alongside?: Promise<void>;
+  /** Such a write that has not begun. The commit makes it, so that one flush serves both. */
+  readonly sideWrite?: SideWrite;
   /**
    * Called once, with the record's location when it is durable, or with null if it was refused.
    * Records complete in append order, except that control records (needed for failover) may
@@ -81,6 +81,7 @@ export class Log {
   /** How long each write and flush took. */
   readonly flushLatency = new LatencyHistogram();
   readonly stages: StageTimes;
+  readonly pace: CommitPace;
   queuedBytes = 0;
   /** The part of `queuedBytes` that is in background records. */
   backgroundBytes = 0;
@@ -94,6 +95,8 @@ export class Log {
   #queueAt = 0;
   /** When the oldest queued record was appended, if its latency is being sampled. */
   #queuedSinceMs = 0;
+  /** Runs while the next commit waits for more records. */
+  #waitTimer: TimerHandle | null = null;
   #isBeginDue = false;
   #isCommitting = false;
   #isInCallbacks = false;
@@ -112,6 +115,7 @@ export class Log {
   ) {
     this.#platform = platform;
     this.stages = new StageTimes(platform.clock);
+    this.pace = segments.pace;
     this.#identity = identity;
     this.#segments = segments;
     this.#files = files;
@@ -154,7 +158,9 @@ export class Log {
     return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
-  #countQueued({ bodyBytes, isBackground }: LogRecord, sign: 1 | -1): void {
+  #countQueued(record: LogRecord, sign: 1 | -1): void {
+    const { bodyBytes, isBackground } = record;
+    this.pace.countQueued(record, sign);
     this.queuedBytes += sign * bodyBytes;
     if (isBackground === true) this.backgroundBytes += sign * bodyBytes;
   }
@@ -169,11 +175,25 @@ export class Log {
   }
 
   #begin(): void {
-    if (this.#isCommitting) return;
+    if (this.#isCommitting || this.#waitsForMore()) return;
     const taken = this.#takeBatch();
     if (taken.records.length === 0) return;
     this.#isCommitting = true;
     this.#commit(taken).catch((error: unknown) => this.#platform.crash(error));
+  }
+
+  /** Whether the next commit is put off. Each new record asks again, and so does a timer. */
+  #waitsForMore(): boolean {
+    const { clock } = this.#platform;
+    const waitMs = this.pace.waitMs(clock.nowMs());
+    this.#waitTimer?.cancel();
+    this.#waitTimer = null;
+    if (waitMs <= 0) return false;
+    this.#waitTimer = clock.after(Math.ceil(waitMs), () => {
+      this.#waitTimer = null;
+      this.#wake();
+    });
+    return true;
   }
 
   /** Takes the next batch off the queue. Records that are not in `written` are refused. */
@@ -263,6 +283,7 @@ export class Log {
     this.#isInCallbacks = false;
     this.#answeredEnd = this.#end;
     this.#isCommitting = false;
+    this.pace.noteCommitted(written, this.#platform.clock.nowMs());
     this.#wake();
     // Call this after `#wake`, so that checkpoint work overlaps with the next commit's flush.
     this.onCommitted();
@@ -287,13 +308,21 @@ export class Log {
     this.stages.took(stage.writeQueue, this.#queuedSinceMs);
     // Records still queued also wait for this batch, so their queue time is not sampled.
     this.#queuedSinceMs = 0;
-    const startMs = this.#platform.clock.nowMs();
-    await this.#files.change(segment.number, async (file) => {
-      await file.write(offsetBytes, batch.buffers);
-      await file.sync();
-    });
+    const { clock } = this.#platform;
+    const startMs = clock.nowMs();
+    const writeBatch = async () => {
+      const beginMs = clock.nowMs();
+      await this.#files.change(segment.number, async (file) => {
+        await file.write(offsetBytes, batch.buffers);
+        await file.sync();
+      });
+      this.pace.noteFlush(clock.nowMs() - beginMs, batch.paddedBytes);
+    };
+    const sideWrites = written.flatMap(({ sideWrite }) => sideWrite ?? []);
+    if (sideWrites.length === 0) await writeBatch();
+    else await writeBeside(this.#files, sideWrites, writeBatch);
     for (const { alongside } of written) if (alongside !== undefined) await alongside;
-    const flushMs = this.#platform.clock.nowMs() - startMs;
+    const flushMs = clock.nowMs() - startMs;
     this.flushLatency.observe(flushMs);
     if (flushMs >= slowFlushMs) this.#platform.trace("disk.slow", { flushMs });
     this.stages.took(stage.writeFlush, startMs);

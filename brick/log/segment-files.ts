@@ -237,10 +237,10 @@ export class SegmentFiles {
       return known;
     }
     const uncached = this.#usesDirectIo(segment, passing);
-    const file = this.#disk.open(segmentPath(segment, this.hasSlots(segment)), {
-      create,
-      uncached,
-    });
+    const hasSlots = this.hasSlots(segment);
+    // Slots share a commit's flush, so a write of them must not flush by itself.
+    const options = { create, uncached, synced: !hasSlots };
+    const file = this.#disk.open(segmentPath(segment, hasSlots), options);
     const opened: OpenFile = {
       segment,
       uncached,

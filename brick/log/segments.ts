@@ -8,6 +8,7 @@ import {
   recordAlignBytes,
   recordHeaderBytes,
 } from "./batch-format.ts";
+import { CommitPace } from "./commit-pace.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import { SegmentPreparation } from "./segment-preparation.ts";
@@ -36,6 +37,7 @@ export interface SegmentLimits {
 /** Allocates space for the log's batches, and moves on to a new segment when one is full. */
 export class Segments {
   readonly table: SegmentTable;
+  readonly pace = new CommitPace();
   /** Called when waiting records should try again. */
   onChange: () => void = () => {};
   readonly #files: SegmentFiles;

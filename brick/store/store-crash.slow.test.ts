@@ -39,14 +39,21 @@ for (const seed of sized({ gate: [1], release: [1, 2, 1020] })) {
   });
 }
 
-test("no power cut in the life of slots loses a chunk or a slot", async () => {
+async function cutLifeOfSlots({ isFlushSlow }: { isFlushSlow: boolean }): Promise<void> {
   const prng = new Prng(5);
   const counts: StateCounts = new Map();
   const options = { statesPerCut: sized({ gate: 3, release: 16 }), cutShare: 1, workShare: 0.2 };
-  await exploreCrashes(await recordSlots(prng), options, { prng, counts, name: "slots" });
+  const recording = await recordSlots(prng, isFlushSlow);
+  await exploreCrashes(recording, options, { prng, counts, name: "slots" });
   for (const kind of ["slots rename", "slots write", "slots write of zeros", "segment rename"])
     assert.ok(counts.has(kind), `no power cut after ${kind}`);
-});
+}
+
+test("no power cut in the life of slots loses a chunk or a slot", () =>
+  cutLifeOfSlots({ isFlushSlow: false }));
+
+test("no power cut loses a chunk whose slot shares the flush of its commit", () =>
+  cutLifeOfSlots({ isFlushSlow: true }));
 
 test("no power cut during any two operations loses acknowledged data or invents data", async () => {
   const prng = new Prng(7);

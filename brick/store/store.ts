@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { type RecordChunk, type RecordHeader, recordType } from "../log/batch-format.ts";
+import type { CommitPace } from "../log/commit-pace.ts";
 import { Log, type RecordLocation } from "../log/log.ts";
 import type { DamagedRange, ReplaySinks } from "../log/replay.ts";
 import { SegmentFiles } from "../log/segment-files.ts";
@@ -322,6 +323,11 @@ export class Store {
   /** Times of the log's writes and flushes. */
   get flushLatency(): LatencyHistogram {
     return this.#log.flushLatency;
+  }
+
+  /** How long a flush takes, and when the next commit begins. */
+  get pace(): CommitPace {
+    return this.#log.pace;
   }
 
   /** Per-stage latencies of this brick's commands, including the stages outside the log. */

@@ -58,7 +58,9 @@ async function inSlots(prng: Prng, name: string, print: (line: string) => void):
   print(`${name}:`);
   const counts: StateCounts = new Map();
   const options = { statesPerCut, cutShare: 1, workShare };
-  await exploreCrashes(await recordSlots(prng), options, { prng, counts, name });
+  for (const isFlushSlow of [false, true]) {
+    await exploreCrashes(await recordSlots(prng, isFlushSlow), options, { prng, counts, name });
+  }
   return printed(counts, print);
 }
 

@@ -29,24 +29,39 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: a put is answered before its slot is durable",
       file: "brick/store/slots/slot-writer.ts",
-      text: "alongside: written,",
-      instead: "",
+      text: "{ alongside: written }",
+      instead: "{}",
       scenario: "no power cut in the life of slots loses a chunk or a slot",
     },
     {
       name: "slots: a slot is not flushed",
-      file: "brick/store/slots/slot-writer.ts",
+      file: "brick/log/side-writes.ts",
       text: "await file.sync();",
       instead: "",
       scenario: "no power cut in the life of slots loses a chunk or a slot",
     },
     {
+      name: "slots: a shared commit ends with the flush of the log",
+      file: "brick/log/log.ts",
+      text: "await writeBeside(this.#files, sideWrites, writeBatch);",
+      instead:
+        "await new Promise((end) => writeBeside(this.#files, sideWrites, () => writeBatch().then(end)));",
+      scenario: "no power cut loses a chunk whose slot shares the flush of its commit",
+    },
+    {
+      name: "slots: a shared commit does not wait for its batch",
+      file: "brick/log/side-writes.ts",
+      text: "await maySync;",
+      instead: "",
+      scenario: "no power cut loses a chunk whose slot shares the flush of its commit",
+    },
+    {
       name: "slots: a put is answered before its record is durable",
       file: "brick/store/slots/slot-writer.ts",
-      text: "this.#deps.log.append({",
+      text: "log.append({",
       instead:
-        "void written.then(() => this.#answer({ ...write, records: write.records.splice(0) }, true));\n" +
-        "this.#deps.log.append({",
+        "slots.alongside?.then(() => this.#answer({ first, records: records.splice(0) }, true));\n" +
+        "log.append({",
       scenario: "no power cut in the life of slots loses a chunk or a slot",
     },
     {

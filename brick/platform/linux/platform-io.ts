@@ -168,8 +168,8 @@ class RealFile implements DiskFile {
   readonly #synced: boolean;
   #open = true;
   /**
-   * Whether `sync` has work to do. Initially true even with O_DSYNC, because a crashed process may
-   * have left dirty pages. A change of the file's length also needs a sync.
+   * Whether `sync` has work to do in spite of O_DSYNC. Initially true, because a crashed process
+   * may have left dirty pages. A change of the file's length also needs a sync.
    */
   #unsynced = true;
 
@@ -227,7 +227,6 @@ class RealFile implements DiskFile {
   /** Always runs on another thread, so that a brick whose disk hangs can still say so. */
   write(offsetBytes: number, buffers: readonly Buffer[]): Promise<void> {
     this.#check();
-    if (!this.#synced) this.#unsynced = true;
     let left = buffers;
     let at = offsetBytes;
     let endBytes = offsetBytes;
@@ -249,7 +248,8 @@ class RealFile implements DiskFile {
 
   sync(): Promise<void> {
     this.#check();
-    if (!this.#unsynced) return Promise.resolve();
+    // Without O_DSYNC, the file's direct handle may have written too.
+    if (this.#synced && !this.#unsynced) return Promise.resolve();
     this.#unsynced = false;
     return call((done) => fs.fdatasync(this.#fd, done)).catch((error: DiskError) => {
       throw this.#forgetFailed(error);

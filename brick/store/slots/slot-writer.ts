@@ -1,11 +1,13 @@
 import { assert } from "../../assert.ts";
 import { recordType } from "../../log/batch-format.ts";
+import { isUrgent } from "../../log/commit-pace.ts";
 import type { Log, LogRecord, RecordLocation } from "../../log/log.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import type { Segments } from "../../log/segments.ts";
+import { type SideWrite, writeBeside } from "../../log/side-writes.ts";
 import { runSlots, type Slot, type SlotCursor, slotBytes } from "../../log/slot-table.ts";
 import { totalBytes } from "../../memory/parts.ts";
-import type { DiskFile, Platform } from "../../platform/platform.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { SpaceGauge } from "../space/space-gauge.ts";
 import { encodeSlotRecord } from "./slot-record.ts";
 
@@ -139,62 +141,54 @@ export class SlotWriter {
     }
   }
 
-  /**
-   * For hosts, slots and records are flushed at once. That holds the log up until the slots are
-   * durable, so other work writes its slots first.
-   */
+  /** Where flushes are slow, the log writes the slots in the commit of their records. */
   async #commit(writes: readonly SlotWrite[]): Promise<void> {
+    const { log, files, counters } = this.#deps;
     const records = writes.flatMap((write) => write.records);
-    const isBackground = records.every((record) => record.isBackground);
-    const written = this.#write(writes);
-    if (isBackground || records.every((record) => record.isUpkeep)) await written;
-    for (const write of writes) {
-      const keys = write.records.map(({ chunk }) => chunk!.key);
-      const body = encodeSlotRecord(write.first, keys);
-      this.#deps.log.append({
-        type: recordType.slots,
-        parts: [body],
-        bodyBytes: body.length,
-        chunk: null,
-        claim: "cleaning",
-        stream: 0,
-        isBackground,
-        alongside: written,
-        done: (location) => {
-          if (location !== null) this.#answer(write, true);
-          // The disk may still be reading the callers' buffers.
-          else this.#track(written.then(() => this.#answer(write, false)));
-        },
-      });
+    counters.slotBytesWritten += records.length * slotBytes;
+    log.counters.writtenBytes += records.length * slotBytes;
+    if (log.pace.isFlushSlow) {
+      await Promise.all(writes.map((write) => this.#name(write, { sideWrite: bytesOf(write) })));
+    } else {
+      const written = writeBeside(files, writes.map(bytesOf));
+      // The log cannot go on until the slots are durable, so other work writes its slots first.
+      if (!records.some(isUrgent)) await written;
+      for (const write of writes) this.#track(this.#name(write, { alongside: written }));
+      await written;
     }
-    await written;
     for (const record of records) this.#countQueued(record, -1);
     this.#writingCount -= records.length;
     this.#flush();
   }
 
-  async #write(writes: readonly SlotWrite[]): Promise<void> {
-    const { files, log, counters } = this.#deps;
-    const writeTo = ([segment, inSegment]: [number, SlotWrite[]]) => {
-      const writeAll = async (file: DiskFile) => {
-        const writing = inSegment.map(({ first, records }) => {
-          counters.slotBytesWritten += records.length * slotBytes;
-          log.counters.writtenBytes += records.length * slotBytes;
-          const parts = records.flatMap((record) => record.parts);
-          assert(
-            totalBytes(parts) === records.length * slotBytes,
-            "the memory has been given back",
-          );
-          return file.write(first.offsetBytes, parts);
-        });
-        // No write may still be reading the buffers when a later attempt has succeeded.
-        await Promise.allSettled(writing);
-        await Promise.all(writing);
-        await file.sync();
-      };
-      return files.change(segment, writeAll, { passing: true });
+  /** Appends the record that names the slots. Resolves once their chunks have been answered. */
+  #name(write: SlotWrite, slots: Pick<LogRecord, "alongside" | "sideWrite">): Promise<void> {
+    const { log } = this.#deps;
+    const { first, records } = write;
+    const keys = records.map(({ chunk }) => chunk!.key);
+    const body = encodeSlotRecord(first, keys);
+    const answered = Promise.withResolvers<void>();
+    const answer = (isLogged: boolean) => {
+      this.#answer(write, isLogged);
+      answered.resolve();
     };
-    await Promise.all([...Map.groupBy(writes, ({ first }) => first.segment)].map(writeTo));
+    log.append({
+      type: recordType.slots,
+      parts: [body],
+      bodyBytes: body.length,
+      chunk: null,
+      claim: "cleaning",
+      stream: 0,
+      isBackground: records.every((record) => record.isBackground),
+      isUpkeep: !records.some(isUrgent),
+      ...slots,
+      done: (location) => {
+        if (location !== null || slots.alongside === undefined) answer(location !== null);
+        // The disk may still be reading the callers' buffers.
+        else this.#track(slots.alongside.then(() => answer(false)));
+      },
+    });
+    return answered.promise;
   }
 
   #answer({ first, records }: SlotWrite, isLogged: boolean): void {
@@ -219,6 +213,12 @@ export class SlotWriter {
     );
     this.#running.add(running);
   }
+}
+
+function bytesOf({ first, records }: SlotWrite): SideWrite {
+  const parts = records.flatMap((record) => record.parts);
+  assert(totalBytes(parts) === records.length * slotBytes, "the memory has been given back");
+  return { segment: first.segment, offsetBytes: first.offsetBytes, parts };
 }
 
 /** Whether the records from `at` on hold an aligned MiB of a volume, which tends to die at once. */

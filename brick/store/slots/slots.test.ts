@@ -278,6 +278,76 @@ test("at most 4 MiB of slots are written at a time", async () => {
   assert.equal(counters.slotBytesWritten - beforeBytes, 80 * slotBytes);
 });
 
+/** A store with a segment of slots, on a disk whose flushes are slow. */
+async function slowScene(): Promise<Scene> {
+  const scene = await Scene.open();
+  await scene.put([1]);
+  await turns();
+  let nowMs = 0;
+  scene.platform.clock.nowMs = () => (nowMs += 2);
+  scene.store.pace.flushMs = 2;
+  return scene;
+}
+
+test("where flushes are slow, a commit writes its slots before it flushes anything", async () => {
+  const scene = await slowScene();
+  const { events } = scene.platform;
+  const before = events.length;
+  const goOn = scene.hold(/write log.slots/);
+  const first = scene.put([2]);
+  await turns();
+  const others = [scene.put([3]), turns().then(() => scene.put([4]))];
+  await turns().then(turns);
+  goOn();
+  await Promise.all([first, ...others]);
+  const calls = events
+    .slice(before)
+    .flatMap((event) => ("path" in event ? `${event.type} ${event.path.slice(4, -9)}` : []));
+  const ending = ["write segment", "sync segment", "sync slots"];
+  assert.deepEqual(calls, ["write slots", ...ending, "write slots", "write slots", ...ending]);
+});
+
+test("a slot that shares a commit and finds no space is written again before its answer", async () => {
+  for (const call of ["write", "sync"]) {
+    const scene = await slowScene();
+    const { platform } = scene;
+    platform.fail = (kind, path) => (kind === call && path.includes("slots-") ? "ENOSPC" : null);
+    const putting = scene.put([2]);
+    await turns();
+    assert.equal(scene.store.chunks.has(keyOf(2)), false);
+    platform.fail = null;
+    const before = platform.events.length;
+    platform.fireTimers();
+    await putting;
+    const again = platform.events.slice(before);
+    assert.ok(again.some((event) => event.type === "write" && event.path.includes("slots-")));
+    assert.deepEqual(await (await Scene.open(scene.image())).stored(), [1, 2]);
+  }
+});
+
+test("where flushes are slow, a background put waits for a host's commit or a timer", async () => {
+  const scene = await slowScene();
+  const { platform, store } = scene;
+  await scene.put([2]);
+  const nowMs = platform.clock.nowMs();
+  const putInBackground = async (number: number) => {
+    platform.clock.nowMs = () => nowMs;
+    store.pace.flushMs = 2;
+    store.chunks.put(keyOf(number), bytesOf(number), origin, () => {}, { isBackground: true });
+    await turns();
+    assert.equal(store.chunks.has(keyOf(number)), false);
+  };
+  await putInBackground(3);
+  const { flushes } = store.counters;
+  await new Promise((done) => store.mapRecords.append([Buffer.alloc(8)], null, done));
+  assert.deepEqual([store.chunks.has(keyOf(3)), store.counters.flushes], [true, flushes + 1]);
+  await putInBackground(4);
+  platform.clock.nowMs = () => nowMs + 10;
+  platform.fireTimers();
+  await turns();
+  assert.equal(store.chunks.has(keyOf(4)), true);
+});
+
 test("a full file system adds no slots, and the free ones are still used", async () => {
   const scene = await Scene.open();
   await scene.put([1, 2, 3, 4, 5, 6, 7, 8]);

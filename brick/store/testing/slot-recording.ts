@@ -29,8 +29,11 @@ export function interceptFiles(
 }
 
 /** Records the life of slots: first use, reuse, evacuation, and a segment's changes of kind. */
-export async function recordSlots(prng: Prng): Promise<Recording> {
+export async function recordSlots(prng: Prng, isFlushSlow: boolean): Promise<Recording> {
   const platform = new TracePlatform();
+  let nowMs = 0;
+  // Time leaps, so each flush is slow and no commit waits for a timer.
+  if (isFlushSlow) platform.clock.nowMs = () => (nowMs += 1000);
   let slowFiles = /slots-/;
   interceptFiles(platform.disk, async (_call, path) => {
     for (let turn = 0; turn < 4 && slowFiles.test(path); turn += 1) await settle();
@@ -38,6 +41,7 @@ export async function recordSlots(prng: Prng): Promise<Recording> {
   const story = new StoreStory(segmentBytes);
   const opened = await openStore(platform, segmentBytes);
   const { store } = opened;
+  if (isFlushSlow) store.pace.flushMs = 2;
   const work = new StoreWork(opened, prng, story);
   const put = async (count: number, lengthBytes = slotBytes) => {
     const chunks = Array.from({ length: count }, () => chunkOf(prng.uint32(), lengthBytes));
@@ -77,6 +81,7 @@ export async function recordSlots(prng: Prng): Promise<Recording> {
   await checkpoint();
   await work.recycle();
   await put(4);
+  assert.equal(store.pace.isFlushSlow, isFlushSlow);
   await work.close();
   return { before: new DiskImage(), trace: platform.events, story: new StoreStory(segmentBytes) };
 }
