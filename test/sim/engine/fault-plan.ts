@@ -79,9 +79,11 @@ export class FaultInjector {
     const { lossChance, duplicateChance, reorderChance } = dials;
     this.#setLinks({ lossChance, duplicateChance, reorderChance });
     if (dials.driftShare > 0) this.#driftClocks();
-    // On every other brick, most look-ups wait for the disk.
-    for (const brick of this.#cluster.bricks.filter((number) => number % 2 === 1)) {
-      this.#cluster.world.machine(brick).disk.dials.kvColdChance = 0.75;
+    // On every other brick, most look-ups wait for the disk. The rest have slow flushes.
+    for (const brick of this.#cluster.bricks) {
+      const disk = this.#cluster.world.machine(brick).disk.dials;
+      if (brick % 2 === 1) disk.kvColdChance = 0.75;
+      else disk.syncMs = [1, 2];
     }
     this.#again(dials.crashEveryMs, () => this.#crashOne());
     this.#again(dials.powerCutEveryMs, () => this.#cutPower());
