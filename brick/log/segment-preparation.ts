@@ -9,6 +9,7 @@ import {
 } from "../platform/platform.ts";
 import type { Shortage } from "../platform/shortages.ts";
 import { MiB } from "../sizes.ts";
+import type { CommitPace } from "./commit-pace.ts";
 import type { Segment } from "./segment.ts";
 import { logFolder, type SegmentFiles } from "./segment-files.ts";
 import type { SegmentTable } from "./segment-table.ts";
@@ -88,7 +89,7 @@ export class SegmentPreparation {
   constructor(
     platform: Platform,
     files: SegmentFiles,
-    table: SegmentTable,
+    { table, pace }: { readonly table: SegmentTable; readonly pace: CommitPace },
     limits: { readonly capacityBytes: number; readonly diskFloorBytes: number },
     events: PreparationEvents,
   ) {
@@ -103,7 +104,8 @@ export class SegmentPreparation {
     this.#events = events;
     const ahead = () => [table.current, ...table.ready];
     const wantedBytes = () => this.#wantedAheadBytes();
-    this.#zeroFill = new ZeroFill(platform, files, ahead, wantedBytes, () => events.changed());
+    const onFilled = () => events.changed();
+    this.#zeroFill = new ZeroFill(platform, files, pace, ahead, wantedBytes, onFilled);
   }
 
   /** The file system has no space for more of the log. */

@@ -51,7 +51,7 @@ export class Segments {
     assert(segmentBytes >= segmentBytesMin && segmentBytes <= segmentBytesMax);
     this.#files = files;
     this.table = new SegmentTable(segmentBytes, capacityBytes);
-    this.#preparation = new SegmentPreparation(platform, files, this.table, limits, {
+    this.#preparation = new SegmentPreparation(platform, files, this, limits, {
       changed: () => this.onChange(),
       // Any waiting records retry now, and set the flag again if they still find no space.
       diskHasSpace: () => {
@@ -178,8 +178,8 @@ export class Segments {
     return this.#preparation.stop();
   }
 
+  /** Preparation goes on in `noteCommit`. Before that, zeros could take the batch's place. */
   #switchToNext(): void {
     this.#files.endWriting(this.table.switchToNext().number);
-    this.#preparation.prepare();
   }
 }

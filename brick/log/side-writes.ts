@@ -10,8 +10,8 @@ export interface SideWrite {
 
 /**
  * Makes the writes durable, with one sync for each file. `between` runs once, when the disk has
- * taken all of them, and before the first sync. A flush in it empties the disk's whole cache, so the
- * syncs mostly find nothing to do. Only they make the writes durable, though.
+ * taken all of them, and before the first sync. A flush in it empties the disk's whole cache, so
+ * the syncs mostly find nothing to do. Only they make the writes durable, though.
  */
 export async function writeBeside(
   files: SegmentFiles,

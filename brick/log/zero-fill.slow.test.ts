@@ -82,6 +82,7 @@ test("zeroing never overlaps the log's writes", async () => {
   for (let seed = 1; seed <= 12; seed += 1) {
     const prng = new Prng(seed);
     const { platform, segments, commit, zeroedBytes } = scene(prng);
+    segments.pace.flushMs = seed % 3 === 0 ? 2 : 0;
     segments.start(null);
     const sizes = prng.chance(0.5) ? [1, 2, 5] : [1, 40, 100];
     const model: { segment: number; at: number; bytes: number; value: number }[] = [];
@@ -123,6 +124,19 @@ test("while the log is busy, space is zeroed ahead of small commits but not of l
     if (share === 0) assert.equal(zeroedBytes(), 0);
     await segments.stop();
   }
+});
+
+test("where flushes are slow, commits of 64 KiB find zeros, written in few slices", async () => {
+  const { platform, segments, commit, zeroedBytes } = scene(new Prng(3));
+  segments.pace.flushMs = 2;
+  segments.start(null);
+  for (let at = 0; at < 6 * MiB; at += 64 * KiB) {
+    await commit(64 * KiB);
+    assert.ok(zeroedBytes() >= at, `only ${zeroedBytes()} bytes of zeros at ${at}`);
+  }
+  await segments.stop();
+  const slices = platform.events.filter((event) => event.type === "write" && event.bytes[0] === 0);
+  assert.ok(slices.length <= 4, `${slices.length} slices`);
 });
 
 test("an idle log zeroes as much space ahead as it has written", async () => {

@@ -2,25 +2,26 @@ import { assert } from "../assert.ts";
 import { zeros } from "../memory/zero-block.ts";
 import { isNoSpace, type Platform, type TimerHandle } from "../platform/platform.ts";
 import { KiB, MiB } from "../sizes.ts";
+import type { CommitPace } from "./commit-pace.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import { ZeroFillPace } from "./zero-fill-pace.ts";
 
-/** If commits are larger than this, pre-zeroing their space pays off only on an idle disk. */
-const smallBytesMax = 16 * KiB;
 /**
- * Bytes zeroed in one write; a commit may have to wait for it. A smaller write would block the
- * thread that the commits need (see `blockingWriteBytesMax` in
- * brick/platform/linux/platform-io.ts).
+ * If commits are larger than `smallBytesMax`, zeroing their space pays off only on an idle disk.
+ * A `slice` is one write of zeros. A commit may have to wait for it, but each costs two flushes.
  */
-const fillBytes = 320 * KiB;
-assert(fillBytes <= zeros.length);
+const whereFlushesAre = {
+  fast: { smallBytesMax: 16 * KiB, sliceBytes: 320 * KiB },
+  slow: { smallBytesMax: 256 * KiB, sliceBytes: 4 * MiB },
+};
 /** If commits are small and less zeroed space than this is left, zero it even under load. */
 const urgentBytes = 1 * MiB;
 /** The moving average of the commit size spans about this many commits. */
 const judgedCommits = 64;
-/** After this long without a write the log is idle. */
-const quietMs = 20;
+/** After this long without a commit the log is idle, but not before so many flush times. */
+const quietMsMin = 20;
+const quietFlushes = 10;
 
 /**
  * Writes zeros into the fallocated space ahead of the log. A commit into unwritten space also
@@ -33,6 +34,7 @@ const quietMs = 20;
 export class ZeroFill {
   readonly #platform: Platform;
   readonly #files: SegmentFiles;
+  readonly #pace: CommitPace;
   /** The current segment and the prepared ones, in order. */
   readonly #ahead: () => readonly Segment[];
   /** How many bytes should be zeroed ahead of the log. */
@@ -54,12 +56,14 @@ export class ZeroFill {
   constructor(
     platform: Platform,
     files: SegmentFiles,
+    pace: CommitPace,
     ahead: () => readonly Segment[],
     wantedBytes: () => number,
     onFilled: () => void,
   ) {
     this.#platform = platform;
     this.#files = files;
+    this.#pace = pace;
     this.#ahead = ahead;
     this.#wantedBytes = wantedBytes;
     this.#onFilled = onFilled;
@@ -90,11 +94,13 @@ export class ZeroFill {
 
   /** Starts or schedules zeroing, if it is needed. */
   startIfNeeded(): void {
-    if (this.#filling !== null || this.#timer !== null || this.#stopped) return;
+    if (this.#filling !== null || this.#stopped) return;
+    // Where flushes are slow, resting costs more than it saves: each commit would flush twice.
+    if (this.#timer !== null && !(this.#pace.isFlushSlow && this.#isUrgent())) return;
     const segment = this.#next();
     if (segment === null) return;
     if (this.#isUrgent()) this.#begin(segment);
-    else this.#wait(quietMs);
+    else this.#wait(this.#quietMs);
   }
 
   /** How long to pause after a zeroing write that began at `begunMs`. */
@@ -115,6 +121,14 @@ export class ZeroFill {
     this.#stopped = true;
     this.#timer?.cancel();
     await this.#inFlight;
+  }
+
+  get #limits() {
+    return this.#pace.isFlushSlow ? whereFlushesAre.slow : whereFlushesAre.fast;
+  }
+
+  get #quietMs(): number {
+    return Math.max(quietMsMin, quietFlushes * this.#pace.flushMs);
   }
 
   #wait(delayMs: number): void {
@@ -143,13 +157,15 @@ export class ZeroFill {
 
   /** True if commits are small and will soon reach the end of the zeroed space. */
   #isUrgent(): boolean {
-    if (this.#writtenBytes === 0 || this.#meanBytes > smallBytesMax) return false;
+    if (this.#writtenBytes === 0 || this.#meanBytes > this.#limits.smallBytesMax) return false;
     const [current] = this.#ahead();
     const filledBytes = this.#filledBytes.get(current!);
     return filledBytes !== undefined && filledBytes - current!.writtenBytes < urgentBytes;
   }
 
   #begin(segment: Segment): void {
+    this.#timer?.cancel();
+    this.#timer = null;
     this.#filling = segment;
     // `#fill` may finish before this assignment, so `#filling` tracks whether it is running.
     this.#inFlight = this.#fill(segment);
@@ -157,11 +173,11 @@ export class ZeroFill {
 
   async #fill(segment: Segment): Promise<void> {
     const from = this.#filledBytes.get(segment)!;
-    const length = Math.min(fillBytes, segment.preparedBytes - from);
+    const length = Math.min(this.#limits.sliceBytes, segment.preparedBytes - from);
     const begunMs = this.#platform.clock.nowMs();
     try {
       await this.#files.with(segment.number, async (file) => {
-        await file.write(from, [zeros.subarray(0, length)]);
+        await file.write(from, zerosOf(length));
         await file.sync();
       });
     } catch (error) {
@@ -173,4 +189,9 @@ export class ZeroFill {
     this.#onFilled();
     if (!this.#stopped) this.#wait(this.restMsAfter(begunMs));
   }
+}
+
+function zerosOf(lengthBytes: number): Buffer[] {
+  const length = Math.ceil(lengthBytes / zeros.length);
+  return Array.from({ length }, (_, at) => zeros.subarray(0, lengthBytes - at * zeros.length));
 }
