@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { KiB, MiB } from "../sizes.ts";
-import { ChunkCache, outboardPart, slicesPart } from "./chunk-cache.ts";
+import { blocksPart, ChunkCache, outboardPart } from "./chunk-cache.ts";
 
 function keyOf(number: number): Buffer {
   const key = Buffer.alloc(32);
@@ -98,9 +98,9 @@ test("a full cache admits slice hashes at once, and keeps parts of a chunk separ
   const number = fill(cache) + 1;
   cache.put(keyOf(number), Buffer.alloc(512, 1), outboardPart);
   assert.equal(cache.get(keyOf(number), outboardPart)?.length, 512);
-  for (const _ of [1, 2]) cache.put(keyOf(number), Buffer.alloc(1024, 2), slicesPart(3, 1));
-  assert.equal(cache.get(keyOf(number), slicesPart(3, 1))?.length, 1024);
-  assert.equal(cache.get(keyOf(number), slicesPart(3, 2)), undefined);
+  for (const _ of [1, 2]) cache.put(keyOf(number), Buffer.alloc(1024, 2), blocksPart(3, 1));
+  assert.equal(cache.get(keyOf(number), blocksPart(3, 1))?.length, 1024);
+  assert.equal(cache.get(keyOf(number), blocksPart(3, 2)), undefined);
   assert.equal(cache.get(keyOf(number)), undefined);
 });
 

@@ -14,15 +14,15 @@ const tableShare = 2;
 /** The number of slots, per cache entry, for remembering keys that were seen only once. */
 const firstVisitsShare = 4;
 
-/** A part number says what an entry holds: a whole chunk, its slice hashes or some slices. */
+/** A part number says what an entry holds: a whole chunk, its outboard or some blocks. */
 export const wholePart = 0;
 export const outboardPart = 1;
-/** Upper bound for the number of slices in a chunk. */
-const slicesMax = 256;
+/** Upper bound for the number of blocks in a chunk. */
+const blocksMax = 256;
 
-/** The number that identifies the cache entry for slices [first, first + count) of a chunk. */
-export function slicesPart(first: number, count: number): number {
-  return outboardPart + 1 + first * slicesMax + count;
+/** The number that identifies the cache entry for blocks [first, first + count) of a chunk. */
+export function blocksPart(first: number, count: number): number {
+  return outboardPart + 1 + first * blocksMax + count;
 }
 
 const noEntry = -1;

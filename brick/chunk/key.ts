@@ -9,8 +9,8 @@ export const chunkKeyBytes = 32;
 
 /** A store that keeps outboards, so that the first small read need not hash the whole chunk. */
 export interface OutboardKeeper {
-  /** Takes the outboard of a chunk that is about to be stored here. */
-  expect(key: Buffer, outboard: Buffer): void;
+  /** Takes the outboard of a chunk that is about to be stored here, and may read its bytes. */
+  expect(key: Buffer, outboard: Buffer, bytes: Buffer | readonly Buffer[]): void;
 }
 
 /**
@@ -29,7 +29,7 @@ export function newChunkKey(
   if (!isSliced(totalBytes(bytes))) return blake3(bytes);
   const outboard = outboardOf(bytes);
   const key = keyOfOutboard(outboard);
-  keeper?.expect(key, outboard);
+  keeper?.expect(key, outboard, bytes);
   return key;
 }
 

@@ -26,12 +26,6 @@ export function outboardBytes(chunkBytes: number): number {
   return Math.ceil(chunkBytes / hashSliceBytes) * hashBytes;
 }
 
-/** The length of slices [first, first + count) of a chunk; 0 if it does not have them all. */
-export function slicesBytes(chunkBytes: number, first: number, count: number): number {
-  if (!isSliced(chunkBytes) || (first + count - 1) * hashSliceBytes >= chunkBytes) return 0;
-  return Math.min(count * hashSliceBytes, chunkBytes - first * hashSliceBytes);
-}
-
 /** The hashes of the consecutive slices of `bytes`. */
 export function outboardOf(bytes: Buffer | readonly Buffer[], sliceBytes = hashSliceBytes): Buffer {
   let leftBytes = totalBytes(bytes);

@@ -13,9 +13,10 @@ import {
 } from "./slice-messages.ts";
 
 const wishes = [
-  { key: randomBytes(32), first: 0, count: 1, withOutboard: true },
-  { key: randomBytes(32), first: 3, count: 1, withOutboard: false },
-  { key: randomBytes(32), first: 1, count: 2, withOutboard: false },
+  { key: randomBytes(32), first: 0, count: 1, inBlocks: false, withOutboard: true },
+  { key: randomBytes(32), first: 3, count: 1, inBlocks: false, withOutboard: false },
+  { key: randomBytes(32), first: 1, count: 2, inBlocks: false, withOutboard: false },
+  { key: randomBytes(32), first: 8, count: 8, inBlocks: true, withOutboard: true },
 ];
 
 const results: SliceResult[] = [
@@ -53,7 +54,11 @@ test("malformed slice messages are refused", () => {
     [37, 0],
     [37, 3],
     [38, 2],
+    [38, 5],
     [39, 1],
+    // Eight blocks that reach into three slices, and eight that leave the chunk.
+    [144, 7],
+    [144, 12],
   ] as const) {
     assert.equal(decodeSliceRequest(changed(request, at, to)), null, `byte ${at} = ${to}`);
   }
@@ -71,7 +76,7 @@ test("malformed slice messages are refused", () => {
 });
 
 test("the reply to the largest request fits into a message", () => {
-  const found = { status: getStatus.found, outboard: randomBytes(128), bytes: randomBytes(32_768) };
+  const found = { status: getStatus.found, outboard: randomBytes(140), bytes: randomBytes(32_768) };
   const reply = encodeSliceReply(new Array(slicesWishedMax).fill(found));
   assert.ok(Buffer.concat(reply).length <= messageBodyBytesMax);
 });

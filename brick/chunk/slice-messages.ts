@@ -1,16 +1,19 @@
 import { assert } from "../assert.ts";
 import { pooledZeros } from "../memory/pooled-zeros.ts";
 import { message } from "../rpc/message.ts";
+import { blockChecksBytes, type ChunkSpan, unitBytesOf } from "./block-checks.ts";
 import { chunkTimeoutMs, type GetStatus, getStatus } from "./chunk-messages.ts";
 import { chunkBytesMax, chunkKeyBytes } from "./key.ts";
-import { hashSliceBytes, outboardBytes } from "./outboard.ts";
+import { hashSliceBytes } from "./outboard.ts";
 
 /**
  * Requests for slices of chunks (outboard.ts). Version 1, big-endian. Decoding returns null for a
  * body that does not match this description exactly.
  *
  * request:  version[1] = 1, count[1], zero[2]; each: key[32], first slice[1], slice count[1],
- *           flags[1] (1: with the outboard), zero[1]
+ *           flags[1], zero[1]
+ *           flags: 0; 1, with the outboard; 3, from feature level 2: the numbers count blocks, and
+ *           the reply has an outboard of either kind, with the least range that it can verify
  * reply:    version[1] = 1, count[1], zero[2]; each, in the order asked: status[1] as in chunkGet,
  *           zero[1], outboard length[2], length[4]; then, for each found, outboard and bytes
  */
@@ -20,16 +23,15 @@ const headerBytes = 4;
 const wishBytes = 36;
 const entryBytes = 8;
 const flagOutboard = 1;
+const flagBlocks = 2;
 
 export const slicesWishedMax = 32;
-const sliceNumbers = chunkBytesMax / hashSliceBytes;
 /** A read of more than half a chunk fetches all of it. So a reply has at most 1 MiB of slices. */
-const sliceCountMax = sliceNumbers / 2;
+const sliceCountMax = chunkBytesMax / hashSliceBytes / 2;
+const outboardBytesMax = blockChecksBytes(chunkBytesMax);
 
-export interface SliceRequest {
+export interface SliceRequest extends ChunkSpan {
   readonly key: Buffer;
-  readonly first: number;
-  readonly count: number;
   readonly withOutboard: boolean;
 }
 
@@ -47,12 +49,13 @@ export function encodeSliceRequest(wishes: readonly SliceRequest[]): Buffer[] {
   out[0] = version;
   out[1] = wishes.length;
   let at = headerBytes;
-  for (const { key, first, count, withOutboard } of wishes) {
-    assert(first >= 0 && count >= 1 && count <= sliceCountMax && first + count <= sliceNumbers);
+  for (const wish of wishes) {
+    const { key, first, count, inBlocks, withOutboard } = wish;
+    assert(isValid(wish));
     key.copy(out, at);
     out[at + chunkKeyBytes] = first;
     out[at + chunkKeyBytes + 1] = count;
-    out[at + chunkKeyBytes + 2] = withOutboard ? flagOutboard : 0;
+    out[at + chunkKeyBytes + 2] = (withOutboard ? flagOutboard : 0) | (inBlocks ? flagBlocks : 0);
     at += wishBytes;
   }
   return [out];
@@ -68,12 +71,20 @@ export function decodeSliceRequest(body: Buffer): SliceRequest[] | null {
     const first = body[at + chunkKeyBytes]!;
     const count = body[at + chunkKeyBytes + 1]!;
     const flags = body[at + chunkKeyBytes + 2]!;
-    if (count < 1 || first + count > sliceNumbers || flags > flagOutboard) return null;
-    if (count > sliceCountMax || body[at + chunkKeyBytes + 3] !== 0) return null;
+    if (flags > (flagOutboard | flagBlocks) || body[at + chunkKeyBytes + 3] !== 0) return null;
     const key = body.subarray(at, at + chunkKeyBytes);
-    wishes.push({ key, first, count, withOutboard: flags === flagOutboard });
+    const inBlocks = (flags & flagBlocks) !== 0;
+    wishes.push({ key, first, count, inBlocks, withOutboard: (flags & flagOutboard) !== 0 });
   }
-  return wishes;
+  return wishes.every(isValid) ? wishes : null;
+}
+
+function isValid(wish: SliceRequest): boolean {
+  const { first, count } = wish;
+  const [fromBytes, endBytes] = [first * unitBytesOf(wish), (first + count) * unitBytesOf(wish)];
+  if (first < 0 || count < 1 || endBytes > chunkBytesMax) return false;
+  const slices = Math.ceil(endBytes / hashSliceBytes) - Math.floor(fromBytes / hashSliceBytes);
+  return slices <= sliceCountMax && (wish.withOutboard || !wish.inBlocks);
 }
 
 export function encodeSliceReply(results: readonly SliceResult[]): Buffer[] {
@@ -112,7 +123,7 @@ export function decodeSliceReply(body: Buffer): SliceResult[] | null {
       results.push({ status: status as Exclude<GetStatus, 0> });
       continue;
     }
-    if (outboardLength > outboardBytes(chunkBytesMax) || lengthBytes > chunkBytesMax) return null;
+    if (outboardLength > outboardBytesMax || lengthBytes > chunkBytesMax) return null;
     const bytesAt = at + outboardLength;
     if (bytesAt + lengthBytes > body.length) return null;
     const outboard = outboardLength === 0 ? null : body.subarray(at, bytesAt);

@@ -34,6 +34,7 @@ const levelOf = {
   rebalancingForRepair: 2,
   extraUndoSnapshots: 2,
   keysApart: 2,
+  blockChecks: 2,
   holders: 2,
   keptHistory: 2,
   batches: 2,

@@ -157,12 +157,18 @@ test("a brick serves the slices that a chunk has, of which the last may be short
     await ask(chunkPutMessage, encodeChunkPut(chunkKey(chunk), origin, chunk, 0));
   }
   const wishes: SliceRequest[] = [
-    { key, first: 0, count: 1, withOutboard: true },
-    { key, first: 1, count: 2, withOutboard: false },
+    { key, first: 0, count: 1, inBlocks: false, withOutboard: true },
+    { key, first: 1, count: 2, inBlocks: false, withOutboard: false },
     // Three bad requests: past the chunk's end, a chunk too small to slice, and an absent chunk.
-    { key, first: 2, count: 2, withOutboard: true },
-    { key: chunkKey(small), first: 0, count: 1, withOutboard: true },
-    { key: chunkKey(Buffer.alloc(4096, 4)), first: 0, count: 1, withOutboard: true },
+    { key, first: 2, count: 2, inBlocks: false, withOutboard: true },
+    { key: chunkKey(small), first: 0, count: 1, inBlocks: false, withOutboard: true },
+    {
+      key: chunkKey(Buffer.alloc(4096, 4)),
+      first: 0,
+      count: 1,
+      inBlocks: false,
+      withOutboard: true,
+    },
   ];
   for (let round = 0; round < 2; round += 1) {
     const results = decodeSliceReply(await ask(chunkSlicesMessage, encodeSliceRequest(wishes)));
@@ -186,5 +192,5 @@ test("a brick keeps the outboard of a chunk that it has received and verified", 
   const expect = t.mock.method(store.chunks.slices, "expect");
   const bytes = randomBytes(64 * KiB);
   await ask(chunkPutMessage, encodeChunkPut(chunkKey(bytes), origin, bytes, 0));
-  assert.deepEqual(expect.mock.calls[0]?.arguments, [chunkKey(bytes), outboardOf(bytes)]);
+  assert.deepEqual(expect.mock.calls[0]?.result, outboardOf(bytes));
 });

@@ -85,9 +85,7 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
   calls.serve(chunkSlicesMessage, (_from, body, reply) => {
     const wishes = decodeSliceRequest(body);
     if (wishes === null) return;
-    const reads = wishes.map(({ key, first, count }) =>
-      store.chunks.slices.read(key, first, count),
-    );
+    const reads = wishes.map((wish) => store.chunks.slices.read(wish.key, wish));
     whenAll(reads, (read) => {
       const results = read.map((slices, at) => sliceResult(slices, wishes[at]!));
       reply(encodeSliceReply(results), undefined, 1);

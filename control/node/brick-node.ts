@@ -21,7 +21,7 @@ import { TraceRing } from "../../brick/platform/trace-ring.ts";
 import type { Trace } from "../../brick/platform/traces.ts";
 import { Workers } from "../../brick/platform/workers.ts";
 import { Calls } from "../../brick/rpc/calls.ts";
-import { type FeatureLevels, ownLevels } from "../../brick/rpc/feature-level.ts";
+import { type FeatureLevels, hasFeature, ownLevels } from "../../brick/rpc/feature-level.ts";
 import type { Paths } from "../../brick/rpc/paths.ts";
 import { Relay } from "../../brick/rpc/relay.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
@@ -399,6 +399,7 @@ function startServices(
   const caches = { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax };
   let backups: Backups | null = null;
   let mirrors: Mirrors | null = null;
+  store.chunks.slices.keepsBlockChecks = () => hasFeature(state(), "blockChecks");
   const volumes = new Volumes({
     ...deps,
     stages: store.stages,

@@ -172,7 +172,7 @@ const binaryExamples: BinaryExamples = {
     reply: [[Buffer.alloc(0)]],
   },
   chunkSlices: {
-    request: [[[{ key, first: 2, count: 1, withOutboard: true }]]],
+    request: [[[{ key, first: 2, count: 1, inBlocks: false, withOutboard: true }]]],
     reply: [[[{ status: getStatus.found, outboard: key, bytes: short }, ...notFound]]],
   },
   chunkHeal: { request: [[keys]] },

@@ -29,6 +29,29 @@ export const dataPathMutants: readonly Mutant[] = [
       scenario: "a scan of an empty snapshot lets the event loop run",
     },
   ]),
+  ...inFile("brick/store/reads/block-reads.test.ts", [
+    {
+      name: "data path: block checks are not bound to their chunk",
+      file: "brick/chunk/block-checks.ts",
+      text: "Buffer.concat([key, checks])",
+      instead: "Buffer.concat([key.subarray(0, 0), checks])",
+      scenario: "no damage to a block or to its check lets wrong bytes be served",
+    },
+    {
+      name: "data path: a block passes whatever its check",
+      file: "brick/chunk/block-checks.ts",
+      text: "at, end) !== 0) return false",
+      instead: "at, end) > 1) return false",
+      scenario: "no damage to a block or to its check lets wrong bytes be served",
+    },
+    {
+      name: "data path: a reused slot keeps the block checks of its former chunk",
+      file: "brick/store/reads/outboard-file.ts",
+      text: "if (belongsTo(outboard, key)) return",
+      instead: "if (belongsTo(outboard, key) || outboard.some(Boolean)) return",
+      scenario: "after any power cut while a slot is reused, its chunk's blocks are served",
+    },
+  ]),
   ...inFile("iscsi/session/transfer.test.ts", [
     {
       name: "a READ that announces few bytes gets past the portal's memory budget",

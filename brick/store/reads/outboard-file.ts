@@ -1,10 +1,11 @@
-import { isOutboardOf, isSliced, outboardBytes, slicedBytesMin } from "../../chunk/outboard.ts";
+import { belongsTo, blockChecksBytes } from "../../chunk/block-checks.ts";
+import { isSliced, outboardBytes, slicedBytesMin } from "../../chunk/outboard.ts";
 import { type Disk, DiskError, type DiskFile } from "../../platform/platform.ts";
 import type { ChunkEntry } from "../index/store-keys.ts";
 
 export const outboardsPath = "outboards";
 
-/** With this many writes in flight, further slice hashes are dropped; a read recomputes them. */
+/** With this many writes in flight, further outboards are dropped; a read recomputes them. */
 const inFlightMax = 64;
 /**
  * The file is the log scaled down by this factor. That leaves room even for the densest outboard:
@@ -22,7 +23,7 @@ interface QueuedOutboard {
   readonly outboard: Buffer;
 }
 
-/** One merged write: the slice hashes of neighbouring chunks, with zeros in the gaps. */
+/** One merged write: the outboards of neighbouring chunks, with zeros in the gaps. */
 interface Run {
   readonly atBytes: number;
   endBytes: number;
@@ -30,9 +31,9 @@ interface Run {
 }
 
 /**
- * A file of outboards (the hashes that verify the slices of a chunk). Without its outboard, a small
- * read has to read and hash the whole chunk. A chunk's location in the log determines the
- * offset of its outboard.
+ * A file of outboards (the slice hashes or block checks that verify parts of a chunk). Without its
+ * outboard, a small read has to read and hash the whole chunk. A chunk's location in the log
+ * determines the offset of its outboard.
  *
  * The file is only a cache. Each outboard is verified against the chunk's key, and a torn, stale or
  * missing one is recomputed. So nothing is synced, and errors are ignored.
@@ -46,7 +47,7 @@ export class OutboardFile {
   #file: DiskFile | null = null;
   #sizeBytes = 0;
   readonly #inFlight = new Set<Promise<unknown>>();
-  /** Hashes to write after the current callback, so that those of one commit can be merged. */
+  /** These are written after the current callback, so that those of one commit can be merged. */
   #queued: QueuedOutboard[] = [];
 
   constructor(disk: Disk, segmentBytes: number, hasSpace: () => boolean) {
@@ -55,15 +56,15 @@ export class OutboardFile {
     this.#hasSpace = hasSpace;
   }
 
-  /** The chunk's verified slice hashes, null if none are stored, or "later" if `read` is needed. */
+  /** The chunk's verified outboard, null if none is stored, or "later" if `read` is needed. */
   readNow(key: Buffer, entry: ChunkEntry): Buffer | null | "later" {
     if (this.#opening === null) return "later";
-    const lengthBytes = outboardBytes(entry.lengthBytes);
     const atBytes = this.#offsetOf(entry);
-    if (this.#file === null || atBytes + lengthBytes > this.#sizeBytes) return null;
+    const lengthBytes = this.#lengthOf(entry);
+    if (this.#file === null || lengthBytes <= 0) return null;
     try {
       const found = this.#file.readNow?.(atBytes, lengthBytes) ?? null;
-      return found === null ? "later" : proven(found, key);
+      return found === null ? "later" : proven(found, key, entry);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       return null;
@@ -75,21 +76,21 @@ export class OutboardFile {
     const now = this.readNow(key, entry);
     if (now !== "later") return now;
     try {
-      const lengthBytes = outboardBytes(entry.lengthBytes);
-      return proven(await this.#file!.read(this.#offsetOf(entry), lengthBytes), key);
+      const found = await this.#file!.read(this.#offsetOf(entry), this.#lengthOf(entry));
+      return proven(found, key, entry);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       return null;
     }
   }
 
-  /** Stores a chunk's slice hashes (its outboard) on a best-effort basis. */
+  /** Stores a chunk's outboard on a best-effort basis. */
   write(location: ChunkLocation, outboard: Buffer): void {
     if (this.#queued.length === 0) queueMicrotask(() => this.#writeQueued());
     this.#queued.push({ atBytes: this.#offsetOf(location), outboard });
   }
 
-  /** Moves a chunk's stored slice hashes, if any, after the chunk was copied to a new location. */
+  /** Moves a chunk's stored outboard, if any, after the chunk was copied to a new location. */
   move(key: Buffer, from: ChunkEntry, to: ChunkEntry): void {
     if (!isSliced(from.lengthBytes) || this.#inFlight.size >= inFlightMax) return;
     const moved = this.read(key, from).then((outboard) => outboard && this.write(to, outboard));
@@ -144,13 +145,24 @@ export class OutboardFile {
   #offsetOf({ segment, offsetBytes }: ChunkLocation): number {
     return Math.floor((segment * this.#segmentBytes + offsetBytes) / logBytesPerByte);
   }
+
+  /** Enough for an outboard of either kind, as far as the file goes. */
+  #lengthOf(entry: ChunkEntry): number {
+    const longest = Math.max(blockChecksBytes(entry.lengthBytes), outboardBytes(entry.lengthBytes));
+    return Math.min(longest, this.#sizeBytes - this.#offsetOf(entry));
+  }
 }
 
-function proven(outboard: Buffer, key: Buffer): Buffer | null {
-  return isOutboardOf(outboard, key) ? outboard : null;
+/** The chunk's outboard, if `found` begins with one of either kind. */
+function proven(found: Buffer, key: Buffer, { lengthBytes }: ChunkEntry): Buffer | null {
+  for (const bytesOf of [blockChecksBytes, outboardBytes]) {
+    const outboard = found.subarray(0, bytesOf(lengthBytes));
+    if (belongsTo(outboard, key)) return outboard;
+  }
+  return null;
 }
 
-/** Groups the queued slice hashes into as few writes as possible. */
+/** Groups the queued outboards into as few writes as possible. */
 function runsOf(outboards: readonly QueuedOutboard[]): Run[] {
   const runs: Run[] = [];
   for (const { atBytes, outboard } of outboards.toSorted((a, b) => a.atBytes - b.atBytes)) {

@@ -2,18 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { cutChunk, fragmentName } from "../../chunk/fragment.ts";
 import { chunkKey } from "../../chunk/key.ts";
-import {
-  areSlicesOf,
-  hashSliceBytes,
-  isOutboardOf,
-  outboardBytes,
-  outboardOf,
-} from "../../chunk/outboard.ts";
+import { areSlicesOf, hashSliceBytes, isOutboardOf, outboardOf } from "../../chunk/outboard.ts";
 import { logFolder } from "../../log/segment-files.ts";
 import { memoryPartsDefault } from "../../memory/memory-budget.ts";
 import type { Platform } from "../../platform/platform.ts";
 import { Prng } from "../../platform/prng.ts";
-import { KiB, MiB } from "../../sizes.ts";
+import { KiB, MiB, sectorBytes } from "../../sizes.ts";
 import { Store } from "../store.ts";
 import { TracePlatform } from "../testing/trace-disk.ts";
 import { outboardsPath } from "./outboard-file.ts";
@@ -21,7 +15,8 @@ import { outboardsPath } from "./outboard-file.ts";
 const identity = { clusterId: "00112233445566778899aabbccddeeff", brick: 7, uuid: "ab".repeat(16) };
 const origin = { branch: 3, grain: 11, firstSector: 0, sequence: 5 };
 const chunkBytes = 64 * KiB;
-const partBytes = outboardBytes(chunkBytes) + hashSliceBytes;
+const partBytes = hashSliceBytes;
+const slicesAt = (first: number, count = 1) => ({ first, count, inBlocks: false });
 
 /** Opens a store with too little memory to cache slice hashes, so that they are read from disk. */
 function openStore(platform: Platform, outboardCacheBytes = 0): Promise<Store> {
@@ -38,7 +33,7 @@ async function fill(
   const prng = new Prng(5);
   const chunks = Array.from({ length: count }, () => prng.fill(Buffer.alloc(lengthBytes)));
   const stored = chunks.map((chunk) => {
-    if (isOwn) store.chunks.slices.expect(chunkKey(chunk), outboardOf(chunk));
+    if (isOwn) store.chunks.slices.expect(chunkKey(chunk), outboardOf(chunk), chunk);
     return new Promise((resolve) => store.chunks.put(chunkKey(chunk), chunk, origin, resolve));
   });
   await Promise.all(stored);
@@ -81,7 +76,7 @@ function withSlow(platform: TracePlatform, slowPath: string, turns: number): Pla
   };
 }
 
-/** Reads and checks a slice; returns how many bytes were read from the disk. */
+/** Reads and checks a slice; returns how many bytes of whole sectors were read from the disk. */
 async function readSlice(
   platform: TracePlatform,
   store: Store,
@@ -90,13 +85,13 @@ async function readSlice(
 ): Promise<number> {
   const before = platform.readBytes;
   const key = chunkKey(chunk);
-  const read = await store.chunks.slices.read(key, slice, 1);
+  const read = await store.chunks.slices.read(key, slicesAt(slice));
   assert(read.ok);
   const fromBytes = slice * hashSliceBytes;
   assert.deepEqual(read.bytes, chunk.subarray(fromBytes, fromBytes + hashSliceBytes));
   assert(isOutboardOf(read.outboard, key) && areSlicesOf(read.outboard, slice, read.bytes));
   await turn();
-  return platform.readBytes - before;
+  return Math.floor((platform.readBytes - before) / sectorBytes) * sectorBytes;
 }
 
 test("after a chunk was read whole once, only the requested slices are read", async () => {
@@ -136,7 +131,7 @@ test("the slice hashes of neighbours in the log do not overlap, whatever their l
     await store.close();
     const reopened = await openStore(platform);
     const last = Math.ceil(lengthBytes / hashSliceBytes) - 1;
-    const readBytes = outboardBytes(lengthBytes) + lengthBytes - last * hashSliceBytes;
+    const readBytes = lengthBytes - last * hashSliceBytes;
     for (const chunk of chunks)
       assert.equal(await readSlice(platform, reopened, chunk, last), readBytes);
   }
@@ -183,10 +178,7 @@ test("damaged, wrong or unreadable slice hashes are computed again", async () =>
   const size = await file.sizeBytes();
   for (const fillByte of [0, 0xa5]) {
     await file.write(0, [Buffer.alloc(size, fillByte)]);
-    assert.equal(
-      await readSlice(platform, store, chunk!, 1),
-      partBytes - hashSliceBytes + chunkBytes,
-    );
+    assert.equal(await readSlice(platform, store, chunk!, 1), chunkBytes);
     assert.equal(await readSlice(platform, store, chunk!, 2), partBytes);
   }
   await file.truncate(size - 1);
@@ -226,12 +218,12 @@ test("a data fragment gives its slices with the chunk's outboard, and parity giv
   }
   const bytes = chunk.subarray(2 * hashSliceBytes, 3 * hashSliceBytes);
   const { slices } = store.chunks;
-  assert.deepEqual(await slices.read(nameOf(2), 0, 1), {
+  assert.deepEqual(await slices.read(nameOf(2), slicesAt(0)), {
     ok: true,
     outboard: outboardOf(chunk),
     bytes,
   });
-  assert.equal((await slices.read(nameOf(2), 0, 2)).ok, false);
-  assert.equal((await slices.read(nameOf(4), 0, 1)).ok, false);
+  assert.equal((await slices.read(nameOf(2), slicesAt(0, 2))).ok, false);
+  assert.equal((await slices.read(nameOf(4), slicesAt(0))).ok, false);
   await store.close();
 });

@@ -1,12 +1,13 @@
+import {
+  blockChecksOf,
+  type ChunkSpan,
+  isBlockChecks,
+  provableRange,
+  unitBytesOf,
+} from "../../chunk/block-checks.ts";
 import { ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { isFragmentLength, slicesInFragment } from "../../chunk/fragment.ts";
-import {
-  hashSliceBytes,
-  isOutboardOf,
-  isSliced,
-  outboardOf,
-  slicesBytes,
-} from "../../chunk/outboard.ts";
+import { hashSliceBytes, isOutboardOf, isSliced, outboardOf } from "../../chunk/outboard.ts";
 import type { RecordLocation } from "../../log/log.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { giveBack, isLent } from "../../memory/lent-memory.ts";
@@ -27,22 +28,22 @@ interface SliceReadsDeps {
   readonly outboardFile: OutboardFile;
 }
 
-/** Slices [first, first + count) of a chunk. */
 interface Wanted {
   readonly key: Buffer;
   readonly entry: ChunkEntry;
   /** `ChunkIndex.storedVersion` when the entry was found. */
   readonly version: number;
-  readonly first: number;
-  readonly count: number;
+  readonly span: ChunkSpan;
 }
 
 /**
- * Reads slices of chunks. The caller verifies them against the chunk's outboard, which the brick
+ * Reads parts of chunks. The caller verifies them against the chunk's outboard, which the brick
  * has from hashing the chunk when it came. If the outboard is missing, the first read computes it
  * from the whole chunk and stores it.
  */
 export class SliceReads {
+  /** Whether new outboards are block checks, which the cluster's feature level decides. */
+  keepsBlockChecks: () => boolean = () => false;
   readonly #index: ChunkIndex;
   readonly #files: SegmentFiles;
   readonly #reads: ChunkReads;
@@ -61,35 +62,34 @@ export class SliceReads {
     return this.#outboardFile.close();
   }
 
-  /** Reads `count` slices and the hashes that verify them. It is synchronous if they are cached. */
-  read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
+  /** Reads an outboard and the span's `provableRange`. It is synchronous if they are cached. */
+  read(key: Buffer, span: ChunkSpan): SliceRead | Promise<SliceRead> {
     const entry = this.#index.findNow(key);
-    if (entry !== undefined) return this.#readFound(key, entry, first, count);
-    const readLoaded = () => this.#readFound(key, this.#index.find(key), first, count);
+    if (entry !== undefined) return this.#readFound(key, entry, span);
+    const readLoaded = () => this.#readFound(key, this.#index.find(key), span);
     return this.#index.load([key])?.then(readLoaded) ?? readLoaded();
   }
 
   #readFound(
     key: Buffer,
     entry: ChunkEntry | null,
-    first: number,
-    count: number,
+    span: ChunkSpan,
   ): SliceRead | Promise<SliceRead> {
-    const version = this.#index.storedVersion;
-    if (entry !== null && isFragmentLength(entry.lengthBytes)) {
-      return this.#readOfFragment({ key, entry, version, first, count });
-    }
-    if (entry === null || slicesBytes(entry.lengthBytes, first, count) === 0) return absent;
-    const wanted = { key, entry, version, first, count };
+    if (entry === null) return absent;
+    const wanted = { key, entry, version: this.#index.storedVersion, span };
+    if (isFragmentLength(entry.lengthBytes)) return this.#readOfFragment(wanted);
+    const lastFromBytes = (span.first + span.count - 1) * unitBytesOf(span);
+    if (!isSliced(entry.lengthBytes) || lastFromBytes >= entry.lengthBytes) return absent;
     const outboard = this.#findOutboard(wanted);
     return this.#readSlicesNow(wanted, outboard) ?? this.#readSlicesLater(wanted, outboard);
   }
 
   /** One read gets the slices and the fragment's outboard. The caller must verify both. */
   async #readOfFragment(wanted: Wanted): Promise<SliceRead> {
-    const { key, entry, first, count } = wanted;
+    const { key, entry } = wanted;
+    const { first, count, inBlocks } = wanted.span;
     const place = slicesInFragment(key, entry.lengthBytes, first, count);
-    if (place === null || entry.damaged) return absent;
+    if (place === null || inBlocks || entry.damaged) return absent;
     const rest = await this.#readPart(wanted, place.fromBytes, entry.lengthBytes - place.fromBytes);
     if (rest === null) return unread;
     const bytes = Buffer.from(rest.subarray(0, count * hashSliceBytes));
@@ -98,12 +98,14 @@ export class SliceReads {
     return { ok: true, outboard, bytes };
   }
 
-  /** Keeps the slice hashes of a chunk that is about to be stored here. */
-  expect(key: Buffer, outboard: Buffer): void {
+  /** Keeps and returns an outboard for a chunk whose slices have just given these hashes. */
+  expect(key: Buffer, hashes: Buffer, bytes: Buffer | readonly Buffer[]): Buffer {
+    const outboard = this.keepsBlockChecks() ? blockChecksOf(key, bytes) : hashes;
     this.#outboards.put(key, outboard, outboardPart);
+    return outboard;
   }
 
-  /** Writes the slice hashes that `expect` got, if any, now that the chunk has a location. */
+  /** Writes the outboard that `expect` kept, if any, now that the chunk has a location. */
   noteStored(key: Buffer, location: RecordLocation): void {
     const outboard = isSliced(location.lengthBytes)
       ? this.#outboards.get(key, outboardPart)
@@ -131,7 +133,7 @@ export class SliceReads {
     }
   }
 
-  /** The chunk's slice hashes; null if they must be computed; "later" if they need a disk read. */
+  /** The chunk's outboard; null if it must be computed; "later" if it needs a disk read. */
   #findOutboard({ key, entry }: Wanted): Buffer | null | "later" {
     if (entry.damaged) return null;
     const known = this.#outboards.get(key, outboardPart);
@@ -142,17 +144,16 @@ export class SliceReads {
   }
 
   #readSlicesNow(wanted: Wanted, outboard: Buffer | null | "later"): SliceRead | null {
-    const { entry, first, count } = wanted;
+    const { entry, span } = wanted;
     if (entry.damaged || outboard === "later") return null;
     try {
-      if (outboard === null) {
+      if (!serves(outboard, span)) {
         // If the bytes fail verification, `#readSlicesLater` diagnoses the fault.
         const whole = this.#files.readNow(entry.segment, entry.offsetBytes, entry.lengthBytes);
         return whole === null ? null : this.#takeFromWhole(wanted, whole);
       }
-      const offsetBytes = entry.offsetBytes + first * hashSliceBytes;
-      const partBytes = slicesBytes(entry.lengthBytes, first, count);
-      const bytes = this.#files.readNow(entry.segment, offsetBytes, partBytes);
+      const { fromBytes, lengthBytes } = provableRange(outboard, span, entry.lengthBytes);
+      const bytes = this.#files.readNow(entry.segment, entry.offsetBytes + fromBytes, lengthBytes);
       return bytes === null ? null : { ok: true, outboard, bytes };
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
@@ -161,11 +162,11 @@ export class SliceReads {
   }
 
   async #readSlicesLater(wanted: Wanted, outboard: Buffer | null | "later"): Promise<SliceRead> {
-    const { key, entry, first, count } = wanted;
+    const { key, entry, span } = wanted;
     const known = outboard === "later" ? await this.#readStoredOutboard(key, entry) : outboard;
-    if (known !== null) {
-      const partBytes = slicesBytes(entry.lengthBytes, first, count);
-      const bytes = await this.#readPart(wanted, first * hashSliceBytes, partBytes);
+    if (serves(known, span)) {
+      const range = provableRange(known, span, entry.lengthBytes);
+      const bytes = await this.#readPart(wanted, range.fromBytes, range.lengthBytes);
       return bytes === null ? unread : { ok: true, outboard: known, bytes };
     }
     const { lengthBytes, damaged } = entry;
@@ -177,16 +178,20 @@ export class SliceReads {
     return read.ok ? unread : read;
   }
 
-  /** Verifies a whole chunk, stores its slice hashes and frees `whole`. Null if it is corrupt. */
-  #takeFromWhole({ key, entry, first, count }: Wanted, whole: Buffer): SliceRead | null {
-    const outboard = outboardOf(whole);
-    const fromBytes = first * hashSliceBytes;
-    const bytes = Buffer.from(whole.subarray(fromBytes, fromBytes + count * hashSliceBytes));
+  /** Verifies a whole chunk, stores its outboard and frees `whole`. Null if it is corrupt. */
+  #takeFromWhole({ key, entry, span }: Wanted, whole: Buffer): SliceRead | null {
+    const hashes = outboardOf(whole);
+    let read: SliceRead | null = null;
+    if (isOutboardOf(hashes, key)) {
+      const kept = this.expect(key, hashes, whole);
+      this.#outboardFile.write(entry, kept);
+      const outboard = span.inBlocks ? kept : hashes;
+      const { fromBytes, lengthBytes } = provableRange(outboard, span, whole.length);
+      const bytes = Buffer.from(whole.subarray(fromBytes, fromBytes + lengthBytes));
+      read = { ok: true, outboard, bytes };
+    }
     if (isLent(whole)) giveBack(whole);
-    if (!isOutboardOf(outboard, key)) return null;
-    this.#outboards.put(key, outboard, outboardPart);
-    this.#outboardFile.write(entry, outboard);
-    return { ok: true, outboard, bytes };
+    return read;
   }
 
   async #readStoredOutboard(key: Buffer, entry: ChunkEntry): Promise<Buffer | null> {
@@ -213,6 +218,11 @@ export class SliceReads {
     // The chunk's place may have been used again during the read.
     return bytes?.length === partBytes && this.#index.isUnmoved(key, entry, version) ? bytes : null;
   }
+}
+
+/** A gateway that asks for slices may not know block checks yet. */
+function serves(outboard: Buffer | null, span: ChunkSpan): outboard is Buffer {
+  return outboard !== null && (span.inBlocks || !isBlockChecks(outboard));
 }
 
 const absent: SliceRead = { ok: false, fault: { code: "absent" } };

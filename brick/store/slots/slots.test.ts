@@ -167,11 +167,11 @@ test("reads that are overtaken by the reuse of their slot find no damage", async
   const scene = await Scene.open();
   const { chunks, counters } = scene.store;
   await scene.put([1, 2, 3, 4]);
-  await chunks.slices.read(keyOf(1), 0, 1);
+  await chunks.slices.read(keyOf(1), { first: 0, count: 1, inBlocks: false });
   const release = scene.hold(/read log.slots/);
   const whole = chunks.read(keyOf(1));
   const many = chunks.readMany([keyOf(1), keyOf(2)]);
-  const slice = chunks.slices.read(keyOf(1), 0, 1);
+  const slice = chunks.slices.read(keyOf(1), { first: 0, count: 1, inBlocks: false });
   await scene.free(1);
   await scene.put([5]);
   release();

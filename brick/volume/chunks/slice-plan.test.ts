@@ -12,11 +12,22 @@ function extentOf(chunkSectors: number): Extent {
 
 test("a chunk is read in part only if at most half of it is needed", () => {
   const whole = extentOf(sectorsPerGrain);
-  assert.equal(slicesFor(whole, 0, sectorsPerGrain / 2)?.count, 2);
-  assert.equal(slicesFor(whole, 0, sectorsPerGrain / 2 + 1), null);
+  assert.equal(slicesFor(whole, 0, sectorsPerGrain / 2, false)?.count, 2);
+  assert.equal(slicesFor(whole, 0, sectorsPerGrain / 2 + 1, false), null);
 });
 
 test("a short last slice can be read alone, but nothing beyond it", () => {
-  assert.equal(slicesFor(extentOf(120), 112, 120)?.first, 3);
-  assert.equal(slicesFor({ ...extentOf(120), chunkSector: 1 }, 112, 120), null);
+  assert.equal(slicesFor(extentOf(120), 112, 120, false)?.first, 3);
+  assert.equal(slicesFor({ ...extentOf(120), chunkSector: 1 }, 112, 120, false), null);
+});
+
+test("a read in blocks takes only those that it touches, unless the chunk is coded", () => {
+  const spanOf = (extent: Extent, firstSector: number, endSector: number) => {
+    const { first, count, inBlocks } = slicesFor(extent, firstSector, endSector, true)!;
+    return [first, count, inBlocks];
+  };
+  const whole = extentOf(sectorsPerGrain);
+  assert.deepEqual(spanOf(whole, 40, 48), [5, 1, true]);
+  assert.deepEqual(spanOf(whole, 31, 33), [3, 2, true]);
+  assert.deepEqual(spanOf({ ...whole, dataFragments: 2 }, 40, 48), [1, 1, false]);
 });

@@ -1,14 +1,13 @@
+import { blockBytes, type ChunkSpan } from "../../chunk/block-checks.ts";
 import { carriedOutboardBytes, fragmentName } from "../../chunk/fragment.ts";
 import { hashSliceBytes, isSliced } from "../../chunk/outboard.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { sectorBytes } from "../../sizes.ts";
 
-/** A request for `count` slices (separately verifiable blocks) of a chunk, starting at `first`. */
-export interface SlicesWanted {
+/** A request for a part of a chunk that can be verified alone. */
+export interface SlicesWanted extends ChunkSpan {
   readonly key: Buffer;
   readonly chunkBytes: number;
-  readonly first: number;
-  readonly count: number;
   /** Set if the chunk is erasure-coded. */
   readonly fragment?: FragmentSlices | undefined;
 }
@@ -25,12 +24,13 @@ const shareMax = 1 / 2;
 
 /**
  * The slices of the extent's chunk that hold sectors [firstSector, endSector) of its grain, or null
- * if reading the whole chunk is cheaper.
+ * if reading the whole chunk is cheaper. With `inBlocks`, its blocks, unless it is erasure-coded.
  */
 export function slicesFor(
   extent: Extent,
   firstSector: number,
   endSector: number,
+  inBlocks: boolean,
 ): SlicesWanted | null {
   const chunkBytes = extent.chunkSectors * sectorBytes;
   if (!isSliced(chunkBytes) || extent.compressedSectors) return null;
@@ -44,11 +44,16 @@ export function slicesFor(
   if (inChunk(to) > chunkBytes) return null;
   if (count * hashSliceBytes > chunkBytes * shareMax) return null;
   const { key, dataFragments } = extent;
-  if (dataFragments === undefined) return { key, chunkBytes, first, count };
+  if (dataFragments === undefined) {
+    if (!inBlocks) return { key, chunkBytes, first, count, inBlocks };
+    const block = Math.floor(inChunk(from) / blockBytes);
+    const blockCount = Math.ceil(inChunk(to) / blockBytes) - block;
+    return { key, chunkBytes, first: block, count: blockCount, inBlocks };
+  }
   if (carriedOutboardBytes(chunkBytes, dataFragments) === 0) return null;
   const pieceSlices = chunkBytes / dataFragments / hashSliceBytes;
   const [index, inPiece] = [Math.floor(first / pieceSlices), first % pieceSlices];
   if (inPiece + count > pieceSlices) return null;
   const fragment = { key: fragmentName(key, dataFragments, index), index, first: inPiece };
-  return { key, chunkBytes, first, count, fragment };
+  return { key, chunkBytes, first, count, inBlocks: false, fragment };
 }

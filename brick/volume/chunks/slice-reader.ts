@@ -1,8 +1,8 @@
+import { belongsTo, type ChunkSpan, provenSpan } from "../../chunk/block-checks.ts";
 import { type ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { getStatus } from "../../chunk/chunk-messages.ts";
 import { isIntact } from "../../chunk/fragment.ts";
 import { newChunkKey, type OutboardKeeper } from "../../chunk/key.ts";
-import { areSlicesOf, isOutboardOf, outboardBytes, slicesBytes } from "../../chunk/outboard.ts";
 import {
   chunkSlicesMessage,
   decodeSliceReply,
@@ -13,6 +13,7 @@ import {
 import { stage } from "../../metrics/stage-times.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
 import type { CallReply } from "../../rpc/calls.ts";
+import { hasFeature } from "../../rpc/feature-level.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { SliceRead } from "../../store/reads/slice-reads.ts";
 import { ByBrick } from "./by-brick.ts";
@@ -32,8 +33,8 @@ interface Wish extends SlicesWanted {
 
 /** This brick's own chunks, which need no message. The caller must verify the data. */
 export interface OwnChunks extends OutboardKeeper {
-  /** Reads slices of a chunk with its verified outboard; synchronously if they are cached. */
-  read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead>;
+  /** Reads part of a chunk with its verified outboard; synchronously if they are cached. */
+  read(key: Buffer, span: ChunkSpan): SliceRead | Promise<SliceRead>;
   /** Reads a whole chunk, or returns null if that would have to wait for the disk. */
   readWholeNow(key: Buffer): Buffer | null;
   /** Looks up together the chunks that `readWholeNow` is about to read. */
@@ -65,6 +66,11 @@ export class SliceReader {
     this.#own = own;
   }
 
+  /** Whether every holder understands a request for blocks. */
+  get readsBlocks(): boolean {
+    return hasFeature(this.#context.state(), "blockChecks");
+  }
+
   /** Calls `done` synchronously if the slices can be read locally or `brick` is null. */
   fetch(wanted: SlicesWanted, brick: BrickNumber | null, done: Wish["done"]): void {
     if (brick === null) {
@@ -76,15 +82,17 @@ export class SliceReader {
       this.#fetchOwn(wanted, done);
       return;
     }
-    const { key, chunkBytes, first, count, fragment } = wanted;
-    const outboard = this.#cache.get(key, outboardPart) ?? null;
-    this.#outgoing.add(brick, { key, chunkBytes, first, count, fragment, done, outboard });
+    const { key, chunkBytes, first, count, inBlocks, fragment } = wanted;
+    // Each holder may have another kind of outboard, so blocks always come with theirs.
+    const outboard = inBlocks ? null : (this.#cache.get(key, outboardPart) ?? null);
+    const wish = { key, chunkBytes, first, count, inBlocks, fragment, done, outboard };
+    this.#outgoing.add(brick, wish);
   }
 
-  #fetchOwn({ key, first, count }: SlicesWanted, done: Wish["done"]): void {
-    const read = this.#own.read(key, first, count);
+  #fetchOwn(wanted: SlicesWanted, done: Wish["done"]): void {
+    const read = this.#own.read(wanted.key, wanted);
     const end = (slices: SliceRead) =>
-      done(this.#verifiedOwn(slices, first), !slices.ok && slices.fault.code === "absent");
+      done(this.#verifiedOwn(slices, wanted), !slices.ok && slices.fault.code === "absent");
     if (!(read instanceof Promise)) {
       end(read);
       return;
@@ -95,13 +103,13 @@ export class SliceReader {
     });
   }
 
-  #verifiedOwn(read: SliceRead, first: number): Buffer | null {
+  #verifiedOwn(read: SliceRead, wanted: SlicesWanted): Buffer | null {
     if (!read.ok) return null;
     const { stages } = this.#context.stats;
     const sinceMs = stages.since(stage.readVerify);
-    const isProven = areSlicesOf(read.outboard, first, read.bytes);
+    const proven = provenSpan(read.outboard, wanted, wanted.chunkBytes, read.bytes);
     stages.took(stage.readVerify, sinceMs);
-    return isProven ? read.bytes : null;
+    return proven;
   }
 
   isOwn(holders: readonly BrickNumber[]): boolean {
@@ -144,7 +152,8 @@ export class SliceReader {
     const body = encodeSliceRequest(
       wishes.map((wish) => {
         const { key, first } = wish.fragment ?? wish;
-        return { key, first, count: wish.count, withOutboard: wish.outboard === null };
+        const { count, inBlocks, outboard } = wish;
+        return { key, first, count, inBlocks, withOutboard: outboard === null };
       }),
     );
     calls.call(brick, chunkSlicesMessage, body, options.chunkTimeoutMs, (reply) => {
@@ -190,16 +199,13 @@ export class SliceReader {
   /** The slices, if they match the chunk's key. */
   #verified(wish: Wish, result: SliceResult): Buffer | null {
     if (result.status !== getStatus.found) return null;
-    const { key, chunkBytes, first, count } = wish;
-    if (result.bytes.length !== slicesBytes(chunkBytes, first, count)) return null;
     let { outboard } = wish;
     if (outboard === null) {
-      if (result.outboard?.length !== outboardBytes(chunkBytes)) return null;
-      if (!isOutboardOf(result.outboard, key)) return null;
+      if (result.outboard === null || !belongsTo(result.outboard, wish.key)) return null;
       outboard = result.outboard;
-      this.#cache.put(key, outboard, outboardPart);
+      if (!wish.inBlocks) this.#cache.put(wish.key, outboard, outboardPart);
     }
-    return areSlicesOf(outboard, first, result.bytes) ? result.bytes : null;
+    return provenSpan(outboard, wish, wish.chunkBytes, result.bytes);
   }
 
   #startSweep(): void {

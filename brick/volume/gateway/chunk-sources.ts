@@ -1,5 +1,5 @@
-import { slicesPart, wholePart } from "../../chunk/chunk-cache.ts";
-import { hashSliceBytes } from "../../chunk/outboard.ts";
+import { blockBytes, unitBytesOf } from "../../chunk/block-checks.ts";
+import { blocksPart, wholePart } from "../../chunk/chunk-cache.ts";
 import { isAsWritten, plainKeyOf } from "../../map/table/grain.ts";
 import { giveBack, isLent, LentMemory } from "../../memory/lent-memory.ts";
 import type { FetchOutcome } from "../chunks/fetch-outcome.ts";
@@ -43,7 +43,9 @@ export class ChunkSources {
   /** Fetches the data of one extent for a read: a part of the chunk if it is large, or else all. */
   fetch(part: Part, index: number, round: number): void {
     const isEncrypted = this.#attached.cipher !== null;
-    const slices = part.read.sequential ? null : slicesOf(part.extents[index]!, part, isEncrypted);
+    const { readsBlocks } = this.#attached.slices;
+    const extent = part.extents[index]!;
+    const slices = part.read.sequential ? null : slicesOf(extent, part, isEncrypted, readsBlocks);
     for (const source of this.#sources) if (source(part, index, round, slices)) return;
   }
 
@@ -74,8 +76,8 @@ export class ChunkSources {
 
   #takeFromCache(part: Part, index: number, slices: SlicesWanted | null): boolean {
     const key = plainKeyOf(part.extents[index]!);
-    const fromBytes = slices === null ? 0 : slices.first * hashSliceBytes;
-    const lengthBytes = slices === null ? undefined : slices.count * hashSliceBytes;
+    const fromBytes = slices === null ? 0 : slices.first * unitBytesOf(slices);
+    const lengthBytes = slices === null ? undefined : slices.count * unitBytesOf(slices);
     const bytes = this.#attached.chunks.get(key, wholePart, fromBytes, lengthBytes);
     if (bytes === undefined) return false;
     this.#deliver(part, index, bytes, fromBytes, memoryOf(bytes));
@@ -95,8 +97,9 @@ export class ChunkSources {
     const { key, holders } = extent;
     const { chunks, reader, slices } = this.#attached;
     if (wanted === null || reader.isSearching(extent)) return false;
-    const fromBytes = wanted.first * hashSliceBytes;
-    const cachePart = slicesPart(wanted.first, wanted.count);
+    const unitBytes = unitBytesOf(wanted);
+    const fromBytes = wanted.first * unitBytes;
+    const cachePart = blocksPart(fromBytes / blockBytes, (wanted.count * unitBytes) / blockBytes);
     const cached = chunks.get(key, cachePart);
     if (cached !== undefined) {
       this.#receiver.chunkFound(part, index, cached, fromBytes);

@@ -129,14 +129,14 @@ export function shareFetch(a: Extent, b: Extent): boolean {
 }
 
 /** The slices that the part needs for `first` and all that share its fetch; null for all slices. */
-export function slicesOf(first: Extent, part: Part, encrypted: boolean) {
+export function slicesOf(first: Extent, part: Part, encrypted: boolean, inBlocks: boolean) {
   const { firstSector, endSector, extents } = part;
   const last = extents.findLast((other) => shareFetch(first, other))!;
   const sectorCount = last.firstSector + last.sectorCount - first.firstSector;
   const extent = last === first ? first : { ...first, sectorCount };
-  if (!encrypted) return slicesFor(extent, firstSector, endSector);
+  if (!encrypted) return slicesFor(extent, firstSector, endSector, inBlocks);
   const { extent: whole, wanted } = rangeToDecrypt(extent, firstSector, endSector);
-  return slicesFor(whole, wanted.firstSector, wanted.endSector);
+  return slicesFor(whole, wanted.firstSector, wanted.endSector, inBlocks);
 }
 
 /** Sets the extents that a new map look-up returned, which makes earlier chunk requests stale. */

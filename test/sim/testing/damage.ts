@@ -1,6 +1,7 @@
 import { assert } from "../../../brick/assert.ts";
+import { belongsTo, provenSpan } from "../../../brick/chunk/block-checks.ts";
 import { chunkKey } from "../../../brick/chunk/key.ts";
-import { areSlicesOf, isOutboardOf, isSliced } from "../../../brick/chunk/outboard.ts";
+import { isSliced } from "../../../brick/chunk/outboard.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { outboardsPath } from "../../../brick/store/reads/outboard-file.ts";
@@ -88,10 +89,14 @@ export async function readSlices(cluster: SimCluster, brick: BrickNumber): Promi
   for (const data of cluster.disk.grains.values()) {
     const key = chunkKey(data);
     if (!isSliced(data.length) || !store.chunks.has(key)) continue;
-    const asked = Promise.resolve(store.chunks.slices.read(key, 1, 1));
+    const span = { first: 5, count: 1, inBlocks: true };
+    const asked = Promise.resolve(store.chunks.slices.read(key, span));
     const read = await cluster.world.complete(asked);
-    assert(read.ok && isOutboardOf(read.outboard, key), "a slice has its chunk's outboard");
-    assert(areSlicesOf(read.outboard, 1, read.bytes), "a slice agrees with it");
+    assert(read.ok && belongsTo(read.outboard, key), "a block has its chunk's outboard");
+    assert(
+      provenSpan(read.outboard, span, data.length, read.bytes) !== null,
+      "a block agrees with it",
+    );
   }
 }
 

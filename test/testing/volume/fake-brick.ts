@@ -1,3 +1,4 @@
+import { blockChecksOf, type ChunkSpan, provableRange } from "../../../brick/chunk/block-checks.ts";
 import {
   asksForCheck,
   type ChunkPut,
@@ -50,8 +51,12 @@ export class FakeBrick {
   isOverloaded = false;
   /** How long a local read of slices takes if it is not synchronous. */
   ownReadMs = 0;
-  /** Each chunk's hash tree (outboard), computed when the chunk was stored. */
-  readonly outboards = new Map<string, Buffer>();
+  /** Whether blocks are served by slice hashes, as for a chunk stored at feature level 1. */
+  lacksBlockChecks = false;
+  /** Each chunk as it was stored. Its outboard is made of that, whatever has damaged it since. */
+  readonly #stored = new Map<string, Buffer>();
+  /** Can replace the outboard that another brick gets with a part of a chunk. */
+  servedOutboard = (outboard: Buffer) => outboard;
   receive: (from: BrickNumber, message: Message) => void = () => {};
 
   constructor(number: BrickNumber, platformOf: (brick: FakeBrick) => Platform) {
@@ -61,8 +66,8 @@ export class FakeBrick {
     this.#serve();
   }
 
-  read(key: Buffer, first: number, count: number): SliceRead | Promise<SliceRead> {
-    const read = this.#slicesOf(key, first, count);
+  read(key: Buffer, span: ChunkSpan): SliceRead | Promise<SliceRead> {
+    const read = this.#slicesOf(key, span);
     if (this.atHand) {
       this.ownReads += 1;
       return read;
@@ -75,15 +80,17 @@ export class FakeBrick {
 
   expect(): void {}
 
-  #slicesOf(key: Buffer, first: number, count: number): SliceRead {
+  #slicesOf(key: Buffer, span: ChunkSpan): SliceRead {
     const name = key.toString("hex");
     const bytes = this.chunks.get(name);
     if (bytes === undefined || !isSliced(bytes.length)) {
       return { ok: false, fault: { code: "absent" } };
     }
-    const outboard = this.outboards.get(name) ?? outboardOf(bytes);
-    const part = bytes.subarray(first * hashSliceBytes, (first + count) * hashSliceBytes);
-    return { ok: true, outboard, bytes: part };
+    const stored = this.#stored.get(name) ?? bytes;
+    const hasChecks = span.inBlocks && !this.lacksBlockChecks;
+    const outboard = hasChecks ? blockChecksOf(key, stored) : outboardOf(stored);
+    const { fromBytes, lengthBytes } = provableRange(outboard, span, bytes.length);
+    return { ok: true, outboard, bytes: bytes.subarray(fromBytes, fromBytes + lengthBytes) };
   }
 
   readWholeNow(key: Buffer): Buffer | null {
@@ -115,7 +122,8 @@ export class FakeBrick {
     });
     calls.serve(chunkSlicesMessage, (_from, body, reply) => {
       this.sliceGets += 1;
-      const results = decodeSliceRequest(body)!.map(({ key, first, count, withOutboard }) => {
+      const results = decodeSliceRequest(body)!.map((wish) => {
+        const { key, first, count, withOutboard } = wish;
         const bytes = this.chunks.get(key.toString("hex"));
         const place = bytes && slicesInFragment(key, bytes.length, first, count);
         if (place) {
@@ -123,10 +131,10 @@ export class FakeBrick {
           const outboard = withOutboard ? bytes.subarray(-place.tailBytes) : null;
           return { status: getStatus.found, outboard, bytes: part };
         }
-        if (bytes === undefined || !isSliced(bytes.length)) return { status: getStatus.absent };
-        const part = bytes.subarray(first * hashSliceBytes, (first + count) * hashSliceBytes);
-        const outboard = withOutboard ? outboardOf(bytes) : null;
-        return { status: getStatus.found, outboard, bytes: part };
+        const read = this.#slicesOf(key, wish);
+        if (!read.ok) return { status: getStatus.absent };
+        const outboard = withOutboard ? this.servedOutboard(read.outboard) : null;
+        return { status: getStatus.found, outboard, bytes: read.bytes };
       });
       reply(encodeSliceReply(results));
     });
@@ -143,7 +151,7 @@ export class FakeBrick {
     if (this.chunks.has(name)) return putStatus.deduplicated;
     if (this.full) return putStatus.noSpace;
     this.chunks.set(name, bytes);
-    if (isSliced(bytes.length)) this.outboards.set(name, outboardOf(bytes));
+    this.#stored.set(name, Buffer.from(bytes));
     return putStatus.stored;
   }
 }
