@@ -8,11 +8,11 @@ import { type Figures, type HardwareRow, nearCeph } from "./hardware-table.ts";
 import { type Counts, ModelledMachines } from "./machines-io.ts";
 import {
   defaultSeconds,
+  overwriteJob,
   type ScenarioName,
   scenarios,
   scenarioText,
   sizesOf,
-  smallWrites,
   type UsedBricks,
 } from "./scenarios.ts";
 import { type Client, type System, startCeph, startEnd } from "./systems-io.ts";
@@ -57,7 +57,7 @@ export async function runOnHardware(run: HardwareRun): Promise<void> {
       ? startCeph(machines, plan)
       : startEnd(machines, plan, run.program));
     await runJob(system.clients, { ...fillJob, isUnique: true });
-    if (scenario.isUsed) await runJob(system.clients, { ...smallWrites, prepares: 1 });
+    if (scenario.isUsed) await runJob(system.clients, overwriteJob);
     const near = await system.nearClients?.();
     await machines.settle();
     const tookSeconds = Math.round((performance.now() - begunMs) / 1000);

@@ -8,7 +8,8 @@ function job(name: string, pattern: Job["pattern"], blockBytes: number, depth: n
   return { name, pattern, blockBytes, depth, isUnique: true };
 }
 
-export const smallWrites = job("write-8k-d16", "randwrite", 8 * KiB, 16);
+/** Makes a volume a used one. Deep writes share their commits, which saves the processor. */
+export const overwriteJob: Job = { ...job("overwrite", "randwrite", 8 * KiB, 128), prepares: 1 };
 
 /**
  * Jobs run in this order, since large writes make a used volume new again. All are random, which
@@ -20,7 +21,7 @@ export const hardwareJobs: readonly Job[] = [
   job("read-4k-d32", "randread", 4 * KiB, 32),
   job("write-4k-d1", "randwrite", 4 * KiB, 1),
   job("write-4k-d32", "randwrite", 4 * KiB, 32),
-  smallWrites,
+  job("write-8k-d16", "randwrite", 8 * KiB, 16),
   job("mix-8k-d16", "randrw", 8 * KiB, 16),
   { ...job("write-8k-zipf", "randwrite", 8 * KiB, 16), zipf: 1.1 },
   { ...job("mix-8k-zipf", "randrw", 8 * KiB, 16), zipf: 1.1 },
