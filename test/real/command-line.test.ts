@@ -362,6 +362,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["certificate show", "GET /v1/certificate"],
     ["notify list", "GET /v1/receivers"],
     ["secret status", "GET /v1/secret"],
+    ["secret recovery-key", "GET /v1/secret/recovery-key"],
     ["cluster show", "GET /v1/settings"],
   ];
   const headers = { authorization: `Bearer ${token}` };
@@ -400,7 +401,8 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     .map(([name]) => name);
   // These need two sites, so mirror-commands.test.ts compares them.
   const withSites = ["GET /v1/sites", "GET /v1/mirrors", "GET /v1/mirrors/{name}"];
-  const compared = [...listings.map(([, route]) => route), ...withSites];
+  // Commands ask for the date to resolve --at, and none prints it.
+  const compared = [...listings.map(([, route]) => route), ...withSites, "GET /v1/date"];
   assert.deepEqual(compared.sort(), withCommand.sort());
 });
 
