@@ -55,6 +55,7 @@ export const ownLevels: FeatureLevels = {
   messages: new Map(),
   commands: new Map([
     ["batch", levelOf.batches],
+    ["noteKeyShown", levelOf.keysApart],
     ["bindApiToken", levelOf.boundTokens],
     ["noteAlteration", levelOf.watchedStores],
     ["countBackups", levelOf.watchedStores],

@@ -191,7 +191,7 @@ export interface BrickNode
   /** Set once the portal is open: its sessions, and how many it takes. */
   sessions?: () => { count: number; max: number };
   /** Set on a real machine. */
-  keyFiles?: KeyFiles;
+  keyFiles?: KeyFiles & { readonly hasShownRecoveryKey: boolean };
   /** Returns the health of the disks under this brick; undefined if nothing checks it. */
   disks: () => DiskReport[] | undefined;
   /** Stops serving, then closes the log cleanly. `onPart` is told which part closes next. */
@@ -289,6 +289,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
       }
     },
   };
+  started.services.rotation.hasShownKey = () => node.keyFiles?.hasShownRecoveryKey === true;
   serveStats(node);
   serveActivity(calls, { meter: options.meter ?? new TrafficMeter(), hosts: () => node.hosts() });
   serveForceQuorum(node);

@@ -10,6 +10,7 @@ import { Handover, handoverSeedBytes } from "../../brick/crypt/secret-handover.t
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Worker, Workers } from "../../brick/platform/workers.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import {
@@ -97,6 +98,8 @@ export class SecretRotation {
   #turn: Promise<void> = Promise.resolve();
   #logged = "";
   readonly #worker: Worker;
+  /** Whether this brick has shown the recovery key of its current secret. */
+  hasShownKey = () => false;
 
   constructor(deps: RotationDeps) {
     this.#deps = deps;
@@ -127,6 +130,9 @@ export class SecretRotation {
     await this.#inTurn(() => this.#follow());
     if (control.isStateKnown()) {
       await this.#confirm();
+      if (this.#isShowingUnnoted()) {
+        await control.submit({ type: "noteKeyShown", id: secretOf(control.state()).id });
+      }
       if (control.leader() === self) await this.#lead();
     }
     return stepEveryMs;
@@ -136,7 +142,18 @@ export class SecretRotation {
     const { control, secrets, self } = this.#deps;
     const record = secretOf(control.state());
     const isUnderWay = record.rotation !== null || record.previous !== null;
-    return isUnderWay || isAwaited(record, self) || secrets.nextId !== null;
+    return (
+      isUnderWay || isAwaited(record, self) || secrets.nextId !== null || this.#isShowingUnnoted()
+    );
+  }
+
+  /** The cluster must still know that the key was shown when this brick is gone. */
+  #isShowingUnnoted(): boolean {
+    const { control, secrets } = this.#deps;
+    const { id, isKeyShown } = secretOf(control.state());
+    if (isKeyShown || !hasFeature(control.state(), "keysApart") || !this.hasShownKey())
+      return false;
+    return id === "" || id === secretIdOf(secrets.current);
   }
 
   // What every brick does.

@@ -19,6 +19,8 @@ export interface SecretRecord {
   readonly leftOut: readonly BrickNumber[];
   /** Bricks that were removed as lost while they had the secret in force. */
   readonly exposedBy: readonly BrickNumber[];
+  /** A brick has shown the recovery key of the secret in force. */
+  readonly isKeyShown?: true;
 }
 
 export interface Rotation {

@@ -35,6 +35,7 @@ export const secretRoutes = {
     act: async (admin) => {
       await admin.fresh();
       admin.node.keyFiles?.noteRecoveryKeyShown(admin.clusterSecret);
+      admin.node.rotation.onState(admin.state);
       return { recoveryKey: recoveryKeyText(admin.clusterSecret) };
     },
   }),

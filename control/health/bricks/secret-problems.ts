@@ -52,7 +52,7 @@ function unseenKey({ state, stats }: HealthInput): Finding[] {
   const isUnseen = Object.values(state.bricks).every(
     ({ number }) => isRemoved(state, number) || stats.get(number)?.isRecoveryKeyUnseen,
   );
-  if (!isNeeded || !isUnseen) return [];
+  if (!isNeeded || !isUnseen || secretOf(state).isKeyShown) return [];
   return [
     {
       code: "recovery_key_unseen",

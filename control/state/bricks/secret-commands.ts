@@ -72,6 +72,8 @@ export const secretCommands = {
   }),
   /** Records that a brick has the secret in force, and accepts no older one. */
   confirmSecret: plainCommand(confirmSecret, { id: secretId, number: brickNumber }),
+  /** Records that a brick has shown the recovery key. The first secret's `id` is empty. */
+  noteKeyShown: plainCommand(noteKeyShown, { id: secretId.or(z.literal("")) }),
 };
 type CommandOf<Type> = CommandIn<typeof secretCommands, Type>;
 
@@ -167,6 +169,13 @@ function confirmSecret(state: ClusterState, { id, number }: CommandOf<"confirmSe
     return refuse(state, "no_change", `brick ${number} has confirmed the secret already`);
   }
   return done(withSecret(state, withoutAwaited(record, number)));
+}
+
+function noteKeyShown(state: ClusterState, { id }: CommandOf<"noteKeyShown">): Applied {
+  const record = secretOf(state);
+  if (id !== record.id) return refuse(state, "stale", `secret ${id} is not in force`);
+  if (record.isKeyShown) return refuse(state, "no_change", "the recovery key was shown before");
+  return done(withSecret(state, { isKeyShown: true }));
 }
 
 /** Stops waiting for a brick that is being removed. A lost one takes the secret with it. */

@@ -113,6 +113,7 @@ const examples: Examples = {
   switchSecret: [{ type: "switchSecret", id: secretId, previous: "ab".repeat(68) }],
   reseal: [{ type: "reseal", id: secretId, credentials: [{ name: host, chap }], sealedKey: "ab" }],
   confirmSecret: [{ type: "confirmSecret", id: secretId, number: 1 }],
+  noteKeyShown: [{ type: "noteKeyShown", id: "" }],
   setSiteAddress: [{ type: "setSiteAddress", number: 1, siteAddress: "10.0.0.1:3280" }],
   addSiteToken: [{ type: "addSiteToken", id: uuid(80), name: "oslo", lifeMs: 60_000 }],
   addSite: [

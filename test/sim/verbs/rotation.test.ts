@@ -63,6 +63,30 @@ test("sealed secrets open at every step of a rotation, and afterwards not with t
   assert.deepEqual(kinds.slice(-3), ["rotation_begun", "access_revoked", "secret_rotated"]);
 });
 
+test("the cluster remembers that a brick has shown the recovery key, until a rotation", async () => {
+  const { cluster, record, rotate, finished } = await begin();
+  for (const node of cluster.nodes.values()) {
+    let shown: Buffer | null = null;
+    node.keyFiles = {
+      fault: null,
+      isRecoveryKeyUnseen: false,
+      get hasShownRecoveryKey() {
+        return shown?.equals(node.secrets.current) === true;
+      },
+      noteRecoveryKeyShown: (secret) => {
+        shown = secret;
+      },
+    };
+  }
+  await cluster.run(1000);
+  assert.equal(record().isKeyShown, undefined);
+  await cluster.api("GET /v1/secret/recovery-key");
+  await cluster.until(() => record().isKeyShown === true, 2000);
+  await rotate();
+  await finished();
+  assert.equal(record().isKeyShown, undefined);
+});
+
 test("a brick that was left out is refused, until it gets a copy of the secret", async () => {
   const { scene, cluster, world, files, record, rotate, finished, problems } = await begin();
   const absent = scene.gateway;

@@ -224,7 +224,11 @@ export class KeyKeeper {
 
   /** Whether the disk needs a recovery key that this brick has shown to nobody. */
   get isRecoveryKeyUnseen(): boolean {
-    return this.#isSealed && !this.#shown?.equals(this.secrets.current);
+    return this.#isSealed && !this.hasShownRecoveryKey;
+  }
+
+  get hasShownRecoveryKey(): boolean {
+    return this.#shown?.equals(this.secrets.current) === true;
   }
 
   /** Never throws: the key is needed most when a disk fails. */
