@@ -13,6 +13,7 @@ import type { BrickNumber } from "../sizes.ts";
 export const waitTexts = {
   lease: "this brick's lease, which the Raft leader has not renewed",
   lock: "the range lock, which an earlier command holds",
+  nothing: "a step that has just ended",
   snapshot: "a snapshot that is being taken",
   space: "space: too few bricks take new data",
 } as const;

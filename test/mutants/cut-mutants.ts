@@ -90,8 +90,8 @@ export const cutMutants: readonly Mutant[] = [
     {
       name: "a read tells of a write whose answer is held",
       file: "brick/volume/gateway/gateway-reads.ts",
-      text: "return hold.isHolding && ranges",
-      instead: "return !hold.isHolding && ranges",
+      text: "return this.attached.ranges.isBeingWritten(this.offsetBytes, this.#endBytes);",
+      instead: "return false;",
       scenario: held,
     },
     {

@@ -21,9 +21,10 @@ export const limitMutants: readonly Mutant[] = [
   ...inFile("brick/volume/portal/throttled-volumes.test.ts", [
     {
       name: "a write that has waited for a limit is not checked against reservations",
-      file: "brick/volume/gateway/gateway.ts",
-      text: "fault === null ? this.runNow(command, origin)",
-      instead: "fault === null ? this.runNow(command, ours)",
+      file: "brick/volume/gateway/gates.ts",
+      text: "fault === null ? pass() : arrival.fail(fault)",
+      instead:
+        "fault === null ? (Object.assign(arrival, { origin: {} }), pass()) : arrival.fail(fault)",
       scenario: "a waiting write does not land after its host was preempted",
     },
     {
@@ -42,7 +43,7 @@ export const limitMutants: readonly Mutant[] = [
     },
     {
       name: "an idle volume saves up tokens without end",
-      file: "brick/volume/gateway/throttle.ts",
+      file: "brick/volume/limits/throttle.ts",
       text: "Math.min(this.#perSecond, this.#tokens + earned)",
       instead: "Math.min(10 * this.#perSecond, this.#tokens + earned)",
       scenario: "an idle volume earns a burst of one second, and no more",
@@ -67,14 +68,14 @@ export const limitMutants: readonly Mutant[] = [
   ...inFile("test/sim/projects/project-shares.test.ts", [
     {
       name: "each brick gives a project its whole limit",
-      file: "brick/volume/gateway/project-throttles.ts",
+      file: "brick/volume/limits/project-throttles.ts",
       text: "share * iops",
       instead: "iops",
       scenario: "a project's limit is divided among bricks, and its volumes take turns",
     },
     {
       name: "a project's deepest queue gets all turns",
-      file: "brick/volume/gateway/throttle.ts",
+      file: "brick/volume/limits/throttle.ts",
       text: "else if (this.waiting.delete(throttle)) this.waiting.add(throttle);",
       instead: "else nextMs = 1;",
       scenario: "a project's limit is divided among bricks, and its volumes take turns",
@@ -95,9 +96,9 @@ export const limitMutants: readonly Mutant[] = [
     },
     {
       name: "UNMAP is refused at the quota",
-      file: "brick/volume/gateway/gateway.ts",
-      text: 'isAtQuota && command.type !== "unmap"',
-      instead: "isAtQuota",
+      file: "brick/volume/gateway/arrival.ts",
+      text: '&& type !== "unmap" && type',
+      instead: "&& type",
       scenario: "at its quota a project cannot write, also after a power cut, until it trims",
     },
   ]),

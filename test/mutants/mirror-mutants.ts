@@ -6,15 +6,15 @@ export const mirrorMutants: readonly Mutant[] = [
     {
       name: "mirror: a read returns the data of a write that still waits",
       file: "brick/volume/gateway/gateway-reads.ts",
-      text: "if (result.ok && mirror?.isActive === true && !this.#hasPassedMirror) {",
-      instead: "if (result.ok && mirror?.isActive === true && this.#hasPassedMirror) {",
+      text: "&& !this.#hasPassedMirror;",
+      instead: "&& this.#hasPassedMirror;",
       scenario: "a read does not show a later write that the secondary lacks",
     },
     {
       name: "mirror: a gateway answers after its lease has ended",
       file: "brick/volume/gateway/gateway-writes.ts",
-      text: "() => attached.whenLeased(() => attached.hold.answer(() => this.answer(fault))),",
-      instead: "() => attached.hold.answer(() => this.answer(fault)),",
+      text: "return this.#needsMirror;",
+      instead: "return false;",
       scenario:
         "a gateway whose lease has ended does not answer a write that the secondary confirms",
     },

@@ -15,7 +15,7 @@ const abandoned = [
   ...inFile("test/sim/rules/abandoned-write.test.ts", [
     {
       name: "a gateway begins a write of a reset connection",
-      file: "brick/volume/gateway/gateway-writes.ts",
+      file: "brick/volume/gateway/gates.ts",
       text: "task.isAbandoned()",
       instead: "task.cancelled",
       scenario: "a write does not start once its host has reset the connection, at any portal",
@@ -36,9 +36,9 @@ const abandoned = [
     },
     {
       name: "a forwarded write is confirmed before it has its place in the order",
-      file: "brick/volume/gateway/gateway-writes.ts",
-      text: "operation.lock(origin.confirm);",
-      instead: "(origin.confirm ?? ((done) => done(null)))(() => operation.lock(undefined));",
+      file: "brick/volume/gateway/gates.ts",
+      text: "host, order, confirmation, rangeLock,",
+      instead: "host, confirmation, order, rangeLock,",
       scenario: "a forwarded write whose portal confirms it late still precedes later commands",
     },
     {

@@ -139,9 +139,9 @@ const leasing = inFile("test/sim/rules/lease.test.ts", [
   },
   {
     name: "a gateway answers reads after its lease has ended",
-    file: "brick/volume/gateway/gateway-reads.ts",
-    text: "this.#attached.whenLeased(() => read.answer(resultOf(read, buffers)));",
-    instead: "read.answer(resultOf(read, buffers));",
+    file: "brick/volume/gateway/gates.ts",
+    text: "[mirror, answerLease, snapshot]",
+    instead: "[mirror, snapshot]",
     scenario: "a gateway that was frozen past its lease answers no read that was in flight",
   },
 ]);

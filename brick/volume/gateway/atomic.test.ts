@@ -173,7 +173,7 @@ test("a COMPARE AND WRITE cancelled during its read never commits, and unlocks",
   const ended = await swap;
   assert.deepEqual(ended, { ok: false, fault: { code: "cancelled" } });
   assert.equal(gateway.attached.ranges.heldCount, 0);
-  assert.equal(gateway.attached.operationCount, 0);
+  assert.equal(gateway.attached.commands.count, 0);
   for (const release of cluster.heldLookups) release();
   cluster.heldLookups = null;
   await cluster.time.run(50);
@@ -193,7 +193,7 @@ test("a read-modify-write fails at its deadline or when the attachment ends", as
   gateway.end("unavailable");
   assert.equal(codeOf(await until(bench, cut)), "unavailable");
   assert.equal(gateway.attached.ranges.heldCount, 0);
-  assert.equal(gateway.attached.operationCount, 0);
+  assert.equal(gateway.attached.commands.count, 0);
   assert.equal(cluster.mapWrites, 0);
 });
 

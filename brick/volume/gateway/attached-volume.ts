@@ -7,55 +7,39 @@ import {
   type VolumeRecord,
 } from "../../cluster/cluster-state.ts";
 import { isShardLost } from "../../cluster/losses.ts";
-import { isClosedToHosts, mirrorOf } from "../../cluster/records/mirrors.ts";
-import { projectOf, quotaPercents, reachedPercent } from "../../cluster/records/projects.ts";
+import { isClosedToHosts } from "../../cluster/records/mirrors.ts";
 import type { VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { UnitRecord } from "../../logical-unit/unit-record.ts";
-import { LinkedSet } from "../../memory/linked-set.ts";
-import type { Platform, TimerHandle } from "../../platform/platform.ts";
+import type { Platform } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import type { BrickNumber } from "../../sizes.ts";
-import type { ChunkContext } from "../chunks/chunk-context.ts";
 import type { ChunkReader } from "../chunks/chunk-reader.ts";
 import type { ChunkWriter } from "../chunks/chunk-writer.ts";
 import { healingLookUp, type MissingCopy } from "../chunks/missing-copies.ts";
 import type { SliceReader } from "../chunks/slice-reader.ts";
+import type { ProjectThrottles } from "../limits/project-throttles.ts";
+import { Throttle } from "../limits/throttle.ts";
 import type { VolumeOptions } from "../options.ts";
-import { type SlowCommands, slowCommandMs } from "../slow-commands.ts";
-import { type CommandKind, stalledAfterMs, type VolumeStats } from "../stats.ts";
+import type { VolumeStats } from "../stats.ts";
 import type { VolumeDone, VolumeFault, VolumeTask } from "../volume.ts";
-import { awaitedShardText, waitTexts } from "../wait-texts.ts";
 import { AnswerHold } from "./answer-hold.ts";
+import { CommandsInFlight, type InFlightDeps } from "./commands-in-flight.ts";
 import { MapCache } from "./map-cache.ts";
 import type { MirrorGate } from "./mirror-gate.ts";
 import { type EndReason, type Operation, unavailable } from "./operation.ts";
-import type { ProjectThrottles } from "./project-throttles.ts";
 import { RangeLock } from "./range-lock.ts";
 import type { ReadAheadBudget } from "./read-ahead-budget.ts";
 import type { Restoring } from "./restoring.ts";
 import { Lookup, ShardLink, type ShardLinkDeps } from "./shard-link.ts";
-import { Throttle } from "./throttle.ts";
 import { type Access, isEnded, refusalUnder } from "./unit-check.ts";
 
-/** The most commands in flight for one volume. Further ones are refused. */
-const operationsMax = 4096;
-/** Deadlines and the lease are checked this often. */
-const sweepEveryMs = 20;
-/** If a check comes this late, the brick itself has kept its commands waiting. */
-const pausedMsMin = 500;
-
 /** What the gateways of one brick share. */
-export interface GatewayDeps {
-  readonly context: ChunkContext;
+export interface GatewayDeps extends InFlightDeps {
   readonly chunks: ChunkCache;
   readonly readAheadBudget: ReadAheadBudget;
   readonly reader: ChunkReader;
   readonly slices: SliceReader;
   readonly writer: ChunkWriter;
   readonly projectThrottles: ProjectThrottles;
-  readonly slow: SlowCommands;
-  /** The bricks that a shard's next commit waits for, if this brick is its primary. */
-  lateReplicas(shard: number): readonly BrickNumber[];
   /** Whether this brick's lease is valid, so that it may still answer commands for its volumes. */
   leaseValid(nowMs: number): boolean;
   /** The cipher for the volume's data, or null if it is not encrypted. */
@@ -83,6 +67,7 @@ export class AttachedVolume implements ShardLinkDeps {
   readonly options: VolumeOptions;
   readonly stats: VolumeStats;
   readonly ranges = new RangeLock();
+  readonly commands: CommandsInFlight;
   readonly hold: AnswerHold;
   readonly throttle: Throttle;
   readonly map: MapCache;
@@ -101,15 +86,8 @@ export class AttachedVolume implements ShardLinkDeps {
   unit: UnitRecord | null;
   /** Null if the volume is in no mirror. */
   mirror: MirrorGate | null;
-  /** Whether the volume's project has used up its quota of space. */
-  isAtQuota = false;
   readonly #deps: GatewayDeps;
   readonly #links = new Map<number, ShardLink>();
-  readonly #operations = new LinkedSet<Operation>();
-  #leaseWaiters: (() => void)[] = [];
-  #sweep: TimerHandle | null = null;
-  /** When the timer of the next check was set. */
-  #sweptMs = 0;
   #ended: EndReason | null = null;
   #originSequence = 0;
 
@@ -124,13 +102,8 @@ export class AttachedVolume implements ShardLinkDeps {
     this.options = options;
     this.stats = stats;
     this.hold = new AnswerHold(platform.clock);
-    this.throttle = new Throttle(platform.clock, stats, {
-      slow: (sinceMs, owner) => {
-        const slow = { volume: this.record.name, command: "command", sinceMs, isLimited: true };
-        deps.slow.note(slow, () => `the ${owner}'s limit on IOPS or bandwidth`);
-      },
-      refused: () => platform.trace("limit.refused", { volume: this.record.name }),
-    });
+    this.commands = new CommandsInFlight(this, deps);
+    this.throttle = new Throttle(platform.clock, stats, this.commands);
     this.map = new MapCache({
       grainsMax: options.mapCacheGrainsMax,
       cellsMax: options.mapCacheCellsMax,
@@ -178,7 +151,6 @@ export class AttachedVolume implements ShardLinkDeps {
 
   #followLimits(): void {
     const { record } = this;
-    this.isAtQuota = reachedPercent(projectOf(this.state(), record)) === quotaPercents.full;
     this.throttle.setLimits(record.limits, this.#deps.projectThrottles.groupOf(record));
   }
 
@@ -205,11 +177,7 @@ export class AttachedVolume implements ShardLinkDeps {
   #endTasks(unit: UnitRecord): void {
     const isAborted = ({ nexus, noticeNext }: VolumeTask) => isEnded(unit, nexus!, noticeNext);
     this.throttle.fail({ code: "cancelled" }, isAborted);
-    for (const operation of this.#operations.members()) {
-      const nexus = operation.task?.nexus ?? null;
-      if (nexus === null || !isEnded(unit, nexus, operation.task!.noticeNext)) continue;
-      operation.fail({ code: "cancelled" });
-    }
+    this.commands.fail({ code: "cancelled" }, ({ task }) => task?.nexus != null && isAborted(task));
   }
 
   // Ending the attachment.
@@ -234,11 +202,9 @@ export class AttachedVolume implements ShardLinkDeps {
   endOperations(): void {
     this.hold.letGo();
     this.throttle.fail(this.endFault(), () => true);
-    for (const operation of this.#operations.members()) operation.fail(this.endFault());
+    this.commands.fail(this.endFault(), () => true);
     this.#endRestoring();
-    this.#leaseWaiters = [];
-    this.#sweep?.cancel();
-    this.#sweep = null;
+    this.commands.end();
     this.map.clear();
   }
 
@@ -292,25 +258,10 @@ export class AttachedVolume implements ShardLinkDeps {
     return this.#originSequence;
   }
 
-  // Checking the brick's lease.
+  // Whether a command may take effect.
 
   leaseValid(): boolean {
     return this.#ended === null && this.#deps.leaseValid(this.nowMs());
-  }
-
-  /** Runs the action now when the lease holds, else as soon as it does again under this epoch. */
-  whenLeased(action: () => void): void {
-    if (this.leaseValid()) action();
-    else if (this.#ended === null) {
-      this.#leaseWaiters.push(action);
-      this.#startSweep();
-    }
-  }
-
-  // Tracking the commands in flight.
-
-  get operationCount(): number {
-    return this.#operations.size;
   }
 
   /**
@@ -333,93 +284,5 @@ export class AttachedVolume implements ShardLinkDeps {
       }
     }
     return this.unit === null ? null : refusalUnder(this.unit, task, access);
-  }
-
-  /** Counts the command as in flight and watches its deadline; false when there are too many. */
-  admit(operation: Operation): boolean {
-    if (this.#operations.size >= operationsMax) return false;
-    operation.admitted = this.#operations.enter(operation);
-    this.#startSweep();
-    return true;
-  }
-
-  /** Removes an answered command from those in flight, and updates the statistics. */
-  recordAnswer(
-    operation: Operation,
-    kind: CommandKind,
-    fault: VolumeFault | null,
-    lengthBytes: number,
-  ): void {
-    if (operation.admitted !== null) this.#operations.leave(operation.admitted);
-    if (fault !== null) this.#countFault(kind, fault);
-    else this.stats.countCommand(kind, lengthBytes);
-    const elapsedMs = this.nowMs() - operation.startMs;
-    const wasSeenSlow = this.#sweptMs - operation.startMs >= slowCommandMs;
-    if (elapsedMs >= slowCommandMs + sweepEveryMs && !wasSeenSlow) this.#examine(operation);
-    const doneBytes = fault === null ? lengthBytes : 0;
-    this.#deps.context.hooks.answered(kind, elapsedMs, this.record.uuid, doneBytes);
-  }
-
-  #countFault(command: CommandKind, fault: VolumeFault): void {
-    this.stats.faults += 1;
-    // Hosts that lock by COMPARE AND WRITE get miscompares all the time.
-    if (fault.code === "miscompare") return;
-    const why = fault.code === "unavailable" ? fault.reason : fault.code;
-    this.platform.trace("command.failed", { volume: this.record.name, command, why });
-  }
-
-  // Saying what slow commands wait for.
-
-  noteSlow(command: string, sinceMs: number, cause: () => string): void {
-    this.#deps.slow.note({ volume: this.record.name, command, sinceMs }, cause);
-  }
-
-  #examine(operation: Operation): void {
-    this.noteSlow(operation.kind, operation.startMs, () => {
-      if (this.nowMs() - this.#sweptMs >= pausedMsMin) return "this brick's own process to run";
-      if (operation.answered) return "a step that has just ended";
-      return this.leaseValid() ? operation.waitsFor() : waitTexts.lease;
-    });
-  }
-
-  shardWait(shard: number): string {
-    return awaitedShardText(this.state(), shard, this.#deps.lateReplicas(shard));
-  }
-
-  /** What holds back a command that needs no more of this cluster's bricks. */
-  answerWait(): string {
-    const mirror = mirrorOf(this.state(), this.record.uuid);
-    if (this.hold.isHolding || !mirror || !this.mirror?.isActive) return waitTexts.snapshot;
-    const site = this.state().sites[mirror.site]?.name;
-    return `mirror ${mirror.name} to site ${site}: ${this.mirror.obstacle()}`;
-  }
-
-  #startSweep(): void {
-    if (this.#sweep !== null) return;
-    this.#sweptMs = this.nowMs();
-    this.#sweep = this.platform.clock.after(sweepEveryMs, () => {
-      this.#sweep = null;
-      this.#checkLeaseAndDeadlines();
-      if (this.#ended !== null) return;
-      if (this.#operations.size > 0 || this.#leaseWaiters.length > 0) this.#startSweep();
-    });
-  }
-
-  #checkLeaseAndDeadlines(): void {
-    const nowMs = this.nowMs();
-    const oldest = this.#operations.first;
-    if (oldest !== null && nowMs - oldest.startMs >= slowCommandMs) this.#examine(oldest);
-    if (this.#leaseWaiters.length > 0 && this.leaseValid()) {
-      const waiters = this.#leaseWaiters;
-      this.#leaseWaiters = [];
-      for (const action of waiters) action();
-    }
-    // Deadlines are in order of arrival, so stop at the first that has not expired.
-    for (const operation of this.#operations.members()) {
-      if (nowMs - operation.startMs >= stalledAfterMs)
-        this.stats.noteStalled(this.record.uuid, nowMs);
-      if (operation.deadlineMs > nowMs) break;
-      operation.expire();
-    }
   }
 }

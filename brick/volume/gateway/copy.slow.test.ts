@@ -232,7 +232,7 @@ test("cancelling a copy ends it and releases its locks", async () => {
   task.cancel();
   assert.deepEqual(await until(bench, copied), { ok: false, fault: { code: "cancelled" } });
   assert.equal(gateway.attached.ranges.heldCount, 0);
-  assert.equal(gateway.attached.operationCount, 0);
+  assert.equal(gateway.attached.commands.count, 0);
 });
 
 test("a copy obeys the reservations on both its source and its target", async () => {

@@ -4,16 +4,13 @@ import type { MapLookupReply } from "../../map/messages/map-messages.ts";
 import { grainBytes } from "../../sizes.ts";
 import type { StoreHandle } from "../chunks/chunk-writer.ts";
 import type { Piece } from "../piece.ts";
+import { waitTexts } from "../wait-texts.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
+import type { Range } from "./operation.ts";
 import { Lookup, MapOperation, type MapOutcome, type ShardLink } from "./shard-link.ts";
 
 /** The delay before retrying when the second shard could not accept its part of a write. */
 const retryMs = 200;
-
-interface Range {
-  readonly offsetBytes: number;
-  readonly lengthBytes: number;
-}
 
 /**
  * Moves the parts of a write that the first shard has committed on behalf of the second. It retries
@@ -54,19 +51,19 @@ export class CrossShardWrites {
     this.#attached = attached;
   }
 
-  /** Whether it is certain that no unfinished cross-shard write covers this range. */
-  isClear(range: Range): boolean {
-    return this.#shardsToAsk([range]) === null;
+  /** Whether it is certain that no unfinished cross-shard write covers these ranges. */
+  isClear(ranges: readonly Range[]): boolean {
+    return this.#shardsToAsk(ranges) === null;
   }
 
-  /** What a command waits for in `whenClear`, or null if it does not. */
-  waitOf(range: Range): string | null {
-    const [shard] = this.#shardsToAsk([range]) ?? [];
-    return shard === undefined ? null : this.#attached.shardWait(shard);
+  /** What a command waits for in `whenClear`. */
+  waitOf(ranges: readonly Range[]): string {
+    const [shard] = this.#shardsToAsk(ranges) ?? [];
+    return shard === undefined ? waitTexts.nothing : this.#attached.commands.shardWait(shard);
   }
 
   /** Whether this is an atomic write that spans two shards. */
-  isCrossing({ offsetBytes, lengthBytes, whole }: Range & { readonly whole?: boolean }): boolean {
+  isCrossing({ offsetBytes, lengthBytes, whole }: Range): boolean {
     if (whole !== true) return false;
     const lastGrain = Math.ceil((offsetBytes + lengthBytes) / grainBytes) - 1;
     return this.#shardOf(Math.floor(offsetBytes / grainBytes)) !== this.#shardOf(lastGrain);

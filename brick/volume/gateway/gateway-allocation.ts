@@ -177,7 +177,7 @@ export class Allocations {
 
   #whenLeased(deadlineMs: number): Promise<boolean> {
     if (this.#attached.leaseValid()) return Promise.resolve(true);
-    return this.#inTime(deadlineMs, (end) => this.#attached.whenLeased(() => end(true)));
+    return this.#inTime(deadlineMs, (end) => this.#attached.commands.whenLeased(() => end(true)));
   }
 
   /** Resolves with the value that `begin` reports, or false on timeout or when the gateway ends. */
@@ -220,9 +220,10 @@ export class Allocations {
 
   #ask(link: ShardLink, grain: number, count: number, deadlineMs: number) {
     const attached = this.#attached;
+    const { commands } = attached;
     const sinceMs = deadlineMs - attached.options.operationDeadlineMs;
     const wanted = () => {
-      attached.noteSlow("GET LBA STATUS", sinceMs, () => attached.shardWait(link.shard));
+      commands.noteSlow("GET LBA STATUS", sinceMs, () => commands.shardWait(link.shard));
       return attached.nowMs() < deadlineMs;
     };
     return new Promise<MapLookupReply | null>((done) =>

@@ -278,7 +278,7 @@ test("a newer attachment fences the older one, whose commands end", async () => 
   old.gateway.end("unavailable");
   const result = await cluster.time.until(refused);
   assert.equal(!result.ok && result.fault.code, "unavailable");
-  assert.equal(old.gateway.attached.operationCount, 0);
+  assert.equal(old.gateway.attached.commands.count, 0);
   assert.equal(old.gateway.attached.ranges.heldCount, 0);
   assert.ok(bytesOf(await read(young, 0, small.length)).equals(small));
   const ended = await cluster.time.until(old.gateway.read(0, 512));

@@ -11,9 +11,9 @@ import { awaitedBricksText, waitTexts } from "../wait-texts.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import { type ChunkReceiver, ChunkSources } from "./chunk-sources.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
+import { GatedOperation, passAnswerGates, passStartGates } from "./gates.ts";
 import type { MapFill } from "./map-cache.ts";
-import type { MirrorGate } from "./mirror-gate.ts";
-import { Operation, type Origin, unavailable } from "./operation.ts";
+import { type Origin, type Range, tooMany, unavailable } from "./operation.ts";
 import type { HeldRange } from "./range-lock.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import {
@@ -51,55 +51,83 @@ export interface Abandonable {
   abandon(): void;
 }
 
-class ReadOperation extends Operation implements Reading {
+interface ReadDeps {
+  readonly attached: AttachedVolume;
+  readonly crossShardWrites: CrossShardWrites;
+  begin(read: ReadOperation): void;
+}
+
+class ReadOperation extends GatedOperation implements Reading {
   readonly offsetBytes: number;
   readonly lengthBytes: number;
-  readonly resolve: (result: VolumeRead) => void;
   parts: readonly Part[] = noParts;
   readonly memories: LentMemory[] = [];
   readonly scattered: Part[] = [];
   missing = 0;
   sequential = false;
+  readonly access = "read";
+  readonly ranges: readonly Range[] = [this];
+  readonly #deps: ReadDeps;
+  readonly #resolve: (result: VolumeRead) => void;
   /** The range lock that a read of several grains holds until it is answered. */
-  range: HeldRange | null = null;
+  #held: HeldRange | null = null;
+  /** The data, while they wait at the answer gates. */
+  #result: VolumeRead | null = null;
   #hasPassedMirror = false;
-  readonly #attached: AttachedVolume;
 
   constructor(
-    attached: AttachedVolume,
+    deps: ReadDeps,
     offsetBytes: number,
     lengthBytes: number,
     origin: Origin,
     resolve: (result: VolumeRead) => void,
   ) {
-    const nowMs = attached.nowMs();
-    super(nowMs, nowMs + attached.options.operationDeadlineMs, origin);
-    this.#attached = attached;
+    super(deps.attached, deps.crossShardWrites, origin);
+    this.#deps = deps;
     this.offsetBytes = offsetBytes;
     this.lengthBytes = lengthBytes;
-    this.resolve = resolve;
+    this.#resolve = resolve;
   }
 
   get kind(): "read" {
     return "read";
   }
 
-  waitsFor(): string {
-    const attached = this.#attached;
-    const endBytes = this.offsetBytes + this.lengthBytes;
-    const hasBegun = this.parts.length > 0;
-    if (!hasBegun && attached.ranges.isBeingWritten(this.offsetBytes, endBytes))
-      return waitTexts.lock;
-    const part = (hasBegun ? this.parts : partsOf(this)).find(
-      ({ round, chunks }) => round === 0 || chunks.includes(undefined),
-    );
-    if (part === undefined) return attached.answerWait();
+  get #endBytes(): number {
+    return this.offsetBytes + this.lengthBytes;
+  }
+
+  requestLocks(): boolean {
+    const { ranges } = this.attached;
+    const isWhole = crossesGrains(this.offsetBytes, this.lengthBytes);
+    if (!isWhole && ranges.heldCount === 0) return true;
+    const isFree = this.#lock(isWhole, () => this.lockGranted());
+    if (isFree === false) this.locksMissing = 1;
+    return isFree !== null;
+  }
+
+  /** Like `RangeLock.read`, but a read of several grains holds its lock until it is answered. */
+  #lock(isWhole: boolean, granted: () => void): boolean | null {
+    const { ranges } = this.attached;
+    if (!isWhole) return ranges.read(this.offsetBytes, this.#endBytes, granted);
+    this.#held = ranges.readWhole(this.offsetBytes, this.#endBytes, granted);
+    return this.#held === null ? null : this.#held.blockers === 0;
+  }
+
+  begin(): void {
+    this.#deps.begin(this);
+  }
+
+  protected workWait(): string {
+    const { attached } = this;
+    const part = this.parts.find(({ round, chunks }) => round === 0 || chunks.includes(undefined));
+    if (part === undefined) return waitTexts.nothing;
     if (part.round > 0) {
       const holders = part.extents.flatMap((extent, at) => (part.chunks[at] ? [] : extent.holders));
       return `a chunk from ${awaitedBricksText(attached.state(), holders)}`;
     }
     if (!part.isRestored) return "its data to be restored from the backup";
-    return attached.shardWait(shardOf(attached.record, part.grain));
+    return attached.commands.shardWait(shardOf(attached.record, part.grain));
   }
 
   expire(): void {
@@ -110,54 +138,58 @@ class ReadOperation extends Operation implements Reading {
     this.answer({ ok: false, fault });
   }
 
+  /** An error tells nothing of the data, so it passes no gate. */
   answer(result: VolumeRead): void {
     if (this.answered) return;
-    const { mirror } = this.#attached;
-    if (result.ok && mirror?.isActive === true && !this.#hasPassedMirror) {
-      this.#answerAfterMirror(mirror, result);
-      return;
-    }
-    if (result.ok && this.#tellsOfHeldWrite()) {
-      const { hold } = this.#attached;
-      hold.answer(() => this.#attached.whenLeased(() => this.answer(result)));
-      return;
-    }
-    this.answered = true;
-    if (this.task !== null) this.task.inFlight = null;
-    this.#attached.recordAnswer(this, "read", result.ok ? null : result.fault, this.lengthBytes);
-    this.resolve(result);
-    this.#unlock();
+    this.#result = result;
+    if (result.ok) passAnswerGates(this);
+    else this.deliver();
+  }
+
+  awaitsMirror(): boolean {
+    return this.attached.mirror?.isActive === true && !this.#hasPassedMirror;
   }
 
   /**
    * The read may have seen a later write that the other site lacks, and a host could act on that
    * data. So it waits for the writes that overlap it now, and for whatever their answers wait for.
    */
-  #answerAfterMirror(mirror: MirrorGate, result: VolumeRead): void {
-    const attached = this.#attached;
+  waitForMirror(pass: () => void): void {
+    const { record, ranges } = this.attached;
+    const mirror = this.attached.mirror!;
     this.#hasPassedMirror = true;
     // An atomic write may be waiting for this read.
     this.#unlock();
-    const isOver = () => this.answered || mirror.mayAnswer(attached.record.uuid, null);
-    const pass = () =>
-      mirror.wait(this, isOver, () => attached.whenLeased(() => this.answer(result)));
-    const endBytes = this.offsetBytes + this.lengthBytes;
-    const isFree = attached.ranges.read(this.offsetBytes, endBytes, pass);
-    if (isFree === null) this.fail(unavailable("too many commands are under way"));
-    else if (isFree) pass();
+    const isOver = () => this.answered || mirror.mayAnswer(record.uuid, null);
+    const wait = () => mirror.wait(this, isOver, pass);
+    const isFree = ranges.read(this.offsetBytes, this.#endBytes, wait);
+    if (isFree === null) this.fail(tooMany);
+    else if (isFree) wait();
+  }
+
+  /** A newer gateway may have written since the look-ups. */
+  answerNeedsLease(): boolean {
+    return true;
+  }
+
+  tellsOfWrite(): boolean {
+    return this.attached.ranges.isBeingWritten(this.offsetBytes, this.#endBytes);
+  }
+
+  deliver(): void {
+    const result = this.#result!;
+    this.answered = true;
+    this.gate = null;
+    if (this.task !== null) this.task.inFlight = null;
+    this.attached.commands.recordAnswer(this, result.ok ? null : result.fault, this.lengthBytes);
+    this.#resolve(result);
+    this.#unlock();
   }
 
   #unlock(): void {
-    const { range } = this;
-    this.range = null;
-    if (range !== null) this.#attached.ranges.release(range);
-  }
-
-  /** Whether the result could reveal a write whose acknowledgement a snapshot is delaying. */
-  #tellsOfHeldWrite(): boolean {
-    const { hold, ranges } = this.#attached;
-    const endBytes = this.offsetBytes + this.lengthBytes;
-    return hold.isHolding && ranges.isBeingWritten(this.offsetBytes, endBytes);
+    const held = this.#held;
+    this.#held = null;
+    held?.lock.release(held);
   }
 }
 
@@ -171,9 +203,12 @@ class InnerReading implements Reading, Abandonable {
   missing = 0;
   sequential = false;
   answered = false;
+  readonly #attached: AttachedVolume;
   readonly #done: (result: VolumeRead) => void;
 
-  constructor(offsetBytes: number, lengthBytes: number, done: (result: VolumeRead) => void) {
+  constructor(attached: AttachedVolume, range: Range, done: (result: VolumeRead) => void) {
+    const { offsetBytes, lengthBytes } = range;
+    this.#attached = attached;
     this.offsetBytes = offsetBytes;
     this.lengthBytes = lengthBytes;
     this.#done = done;
@@ -184,6 +219,12 @@ class InnerReading implements Reading, Abandonable {
   }
 
   answer(result: VolumeRead): void {
+    // A newer gateway may have written since the look-ups.
+    if (result.ok) this.#attached.commands.whenLeased(() => this.#deliver(result));
+    else this.#deliver(result);
+  }
+
+  #deliver(result: VolumeRead): void {
     if (this.answered) return;
     this.answered = true;
     this.#done(result);
@@ -197,7 +238,7 @@ class InnerReading implements Reading, Abandonable {
 /** Carries out the reads of an attached volume. */
 export class Reads implements ChunkReceiver {
   readonly #attached: AttachedVolume;
-  readonly #crossShardWrites: CrossShardWrites;
+  readonly #readDeps: ReadDeps;
   readonly #fills: Fill[] = [];
   readonly #streamEnds: number[] = [];
   readonly #ahead: ReadAhead;
@@ -205,7 +246,7 @@ export class Reads implements ChunkReceiver {
 
   constructor(attached: AttachedVolume, crossShardWrites: CrossShardWrites) {
     this.#attached = attached;
-    this.#crossShardWrites = crossShardWrites;
+    this.#readDeps = { attached, crossShardWrites, begin: (read) => this.#beginAsked(read) };
     this.#ahead = new ReadAhead(attached);
     this.#sources = new ChunkSources(attached, this.#ahead, this);
   }
@@ -215,49 +256,13 @@ export class Reads implements ChunkReceiver {
     this.#ahead.end();
   }
 
-  run(offsetBytes: number, lengthBytes: number, origin: Origin): Promise<VolumeRead> {
-    return new Promise((resolve) => {
-      const { task } = origin;
-      const read = new ReadOperation(this.#attached, offsetBytes, lengthBytes, origin, resolve);
-      if (!this.#attached.admit(read)) {
-        read.fail(unavailable("too many commands are under way"));
-        return;
-      }
-      if (task !== undefined) {
-        if (task.cancelled) read.cancel();
-        else task.inFlight = read;
-      }
-      if (this.#isUnopposed(read)) {
-        this.#beginAsked(read);
-        return;
-      }
-      const begin = () =>
-        this.#crossShardWrites.whenClear([read], () =>
-          this.#attached.whenLeased(() => this.#beginAsked(read)),
-        );
-      const free = this.#isFree(read, begin);
-      if (free === null) read.fail(unavailable("too many commands are under way"));
-      else if (free) begin();
-    });
-  }
-
-  /** Whether the read can begin at once, and without a lock. */
-  #isUnopposed(read: ReadOperation): boolean {
-    const { ranges } = this.#attached;
-    if (read.answered || ranges.heldCount > 0) return false;
-    if (crossesGrains(read.offsetBytes, read.lengthBytes)) return false;
-    return this.#crossShardWrites.isClear(read) && this.#attached.leaseValid();
-  }
-
-  /** Like `RangeLock.read`, but a read of several grains holds its lock until it is answered. */
-  #isFree(read: ReadOperation, begin: () => void): boolean | null {
-    const { offsetBytes, lengthBytes } = read;
-    const { ranges } = this.#attached;
-    const endBytes = offsetBytes + lengthBytes;
-    if (!crossesGrains(offsetBytes, lengthBytes)) return ranges.read(offsetBytes, endBytes, begin);
-    if (read.answered) return false;
-    read.range = ranges.readWhole(offsetBytes, endBytes, begin);
-    return read.range === null ? null : read.range.blockers === 0;
+  run(
+    offsetBytes: number,
+    lengthBytes: number,
+    origin: Origin,
+    resolve: (result: VolumeRead) => void,
+  ): void {
+    passStartGates(new ReadOperation(this.#readDeps, offsetBytes, lengthBytes, origin, resolve));
   }
 
   /** Reads a range that the caller has locked. */
@@ -266,22 +271,17 @@ export class Reads implements ChunkReceiver {
     lengthBytes: number,
     done: (result: VolumeRead) => void,
   ): Abandonable {
-    const reading = new InnerReading(offsetBytes, lengthBytes, done);
+    const reading = new InnerReading(this.#attached, { offsetBytes, lengthBytes }, done);
     this.#begin(reading);
     return reading;
   }
 
   #beginAsked(read: ReadOperation): void {
-    const refusal = this.#attached.refusalNow(read, "read");
     const { stages } = this.#attached.stats;
     stages.took(stage.readWait, stages.sample(stage.readWait, read.startMs));
-    if (refusal !== null) {
-      read.fail(refusal);
-      return;
-    }
     this.#begin(read);
     // Skip read-ahead if the initiator already keeps several commands in flight.
-    if (!read.sequential || this.#attached.operationCount > 1) return;
+    if (!read.sequential || this.#attached.commands.count > 1) return;
     this.#ahead.follow(read, this.#attached.record.sizeBytes);
     this.#sources.flush();
   }
@@ -497,7 +497,6 @@ export class Reads implements ChunkReceiver {
       for (const memory of read.memories.splice(0)) memory.release();
       read.memories.push(plain);
     }
-    // Check the lease last: a newer gateway may have written since the look-ups.
-    this.#attached.whenLeased(() => read.answer(resultOf(read, buffers)));
+    read.answer(resultOf(read, buffers));
   }
 }

@@ -11,8 +11,9 @@ import { waitTexts } from "../wait-texts.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
 import type { Change } from "./change.ts";
 import type { CrossShardWrites } from "./cross-shard-writes.ts";
+import { GatedOperation, mirrorWait, passAnswerGates, passStartGates } from "./gates.ts";
 import { MirroredWrite } from "./mirror-gate.ts";
-import { Operation, type Origin, unavailable } from "./operation.ts";
+import { type Origin, type Range, unavailable } from "./operation.ts";
 import { type PieceCommand, PieceWrite } from "./piece-write.ts";
 import type { HeldRange } from "./range-lock.ts";
 import type { Access } from "./unit-check.ts";
@@ -46,24 +47,9 @@ export class Writes {
     this.crossShardWrites = crossShardWrites;
   }
 
-  run(change: Change, origin: Origin): Promise<VolumeDone> {
+  run(change: Change, origin: Origin, resolve: (result: VolumeDone) => void): void {
     this.begunCount += 1;
-    return new Promise((resolve) => {
-      const { task } = origin;
-      const operation = new WriteOperation(this, change, origin, resolve);
-      if (!this.attached.admit(operation)) {
-        operation.answer(unavailable("too many commands are under way"));
-        return;
-      }
-      if (task !== undefined) {
-        if (task.isAbandoned()) {
-          operation.answer({ code: "cancelled" });
-          return;
-        }
-        task.inFlight = operation;
-      }
-      operation.lock(origin.confirm);
-    });
+    passStartGates(new WriteOperation(this, change, origin, resolve));
   }
 }
 
@@ -72,29 +58,23 @@ export class Writes {
  * committed ("landed") or never can. So no later command sees it half done. At its deadline it is
  * answered at once, and settles afterwards.
  *
- *     waiting ──ranges free, lease held──▶ writing ◀──the source looks for more──▶ taking
+ *     waiting ──the start gates──▶ writing ◀──the source looks for more──▶ taking
  *     writing ──every piece has landed──▶ settled
  *     writing ──cancel, when every piece has begun──▶ finishing ──▶ settled
  *     waiting, writing, taking ──cancel before that──▶ cancelling ──▶ settled
  *
  * A finishing command still succeeds if all its pieces commit with enough copies. A cancelling one
- * has failed. In a synchronous mirror, a settled command waits for the other site before it is
- * answered.
+ * has failed. A settled command passes the answer gates.
  */
-class WriteOperation extends Operation implements PieceCommand {
-  readonly attached: AttachedVolume;
-  readonly crossShardWrites: CrossShardWrites;
+class WriteOperation extends GatedOperation implements PieceCommand {
   readonly access: Access;
+  readonly ranges: readonly Range[];
   memory: LentMemory | null;
   readonly #change: Change;
   readonly #unsettled: LinkedSet<WriteOperation>;
   readonly #resolve: (result: VolumeDone) => void;
   #state: "waiting" | "writing" | "taking" | "finishing" | "cancelling" | "settled" = "waiting";
-  readonly #ranges: HeldRange[] = [];
-  /** The range locks not yet granted, plus one until the portal has confirmed a delayed write. */
-  #rangesMissing = 0;
-  /** True if the write spans two shards and has started. */
-  #isCrossing = false;
+  readonly #held: HeldRange[] = [];
   /** The latest batch of pieces (one map operation each). `#pieceNext` is the next one to start. */
   #pieces: readonly Piece[] = noPieces;
   #pieceNext = 0;
@@ -106,7 +86,12 @@ class WriteOperation extends Operation implements PieceCommand {
   #fault: VolumeFault | null = null;
   #listNode: ListNode<WriteOperation> | null = null;
   #mirrored: MirroredWrite | null = null;
-  #awaitsMirror = false;
+  /** The answer of the settled command. Null is GOOD. */
+  #outcome: VolumeFault | null = null;
+  /** True if the outcome may be told only once the other site has confirmed the write. */
+  #needsMirror = false;
+  #isMirrored = false;
+  #onMirrored: (() => void) | null = null;
 
   constructor(
     { attached, crossShardWrites, unsettled }: Writes,
@@ -114,11 +99,10 @@ class WriteOperation extends Operation implements PieceCommand {
     origin: Origin,
     resolve: (result: VolumeDone) => void,
   ) {
-    const nowMs = attached.nowMs();
-    super(nowMs, nowMs + attached.options.operationDeadlineMs, origin);
-    this.attached = attached;
-    this.crossShardWrites = crossShardWrites;
-    this.access = change.access;
+    super(attached, crossShardWrites, origin);
+    const { access, locks } = change;
+    this.access = access;
+    this.ranges = locks.also === undefined ? [locks] : [locks, locks.also];
     this.memory = origin.task?.memory ?? null;
     this.#change = change;
     this.#unsettled = unsettled;
@@ -129,19 +113,18 @@ class WriteOperation extends Operation implements PieceCommand {
     return this.#change.kind;
   }
 
-  waitsFor(): string {
-    const [piece] = this.#inFlight;
-    if (piece !== undefined) return piece.waitsFor();
+  protected workWait(): string {
+    if (this.#inFlight.length > 0) return this.#inFlight[0]!.waitsFor();
     if (this.#state === "taking") return "the data that it has to read first";
-    if (this.#state !== "waiting") return this.attached.answerWait();
-    if (this.#ranges.some(({ blockers }) => blockers > 0)) {
-      // A write that has timed out keeps its lock, and is no longer reported itself.
-      const oldest = this.#unsettled.first!;
-      if (oldest === this) return waitTexts.lock;
-      return `${waitTexts.lock}; the oldest write waits for ${oldest.waitsFor()}`;
-    }
-    if (this.#rangesMissing > 0) return `the portal on brick ${this.portal?.brick} to confirm it`;
-    return this.crossShardWrites.waitOf(this.#change.locks) ?? waitTexts.snapshot;
+    // The next piece needs space in the mirror's send buffer.
+    return mirrorWait(this.attached);
+  }
+
+  override lockWait(): string {
+    // A write that has timed out keeps its lock, and is no longer reported itself.
+    const oldest = this.#unsettled.first!;
+    if (oldest === this) return waitTexts.lock;
+    return `${waitTexts.lock}; the oldest write waits for ${oldest.waitsFor()}`;
   }
 
   expire(): void {
@@ -153,62 +136,30 @@ class WriteOperation extends Operation implements PieceCommand {
     if (this.answered) return;
     this.answered = true;
     if (this.task !== null) this.task.inFlight = null;
-    this.attached.recordAnswer(this, this.#change.kind, fault, this.#change.lengthBytes);
+    this.attached.commands.recordAnswer(this, fault, this.#change.lengthBytes);
     this.#resolve(fault === null ? done : { ok: false, fault });
   }
 
-  /**
-   * Requests all range locks at once. Each waits only for earlier commands, so there is no
-   * deadlock.
-   *
-   * `confirm` asks the portal whether the host still waits for this write. It runs only after the
-   * locks are queued, so that anything the host sends after a timeout is ordered after this write.
-   */
-  lock(confirm: Origin["confirm"]): void {
+  requestLocks(): boolean {
     const { locks } = this.#change;
-    const { also, foreign, whole } = locks;
-    const both = also === undefined ? [locks] : [locks, also];
-    const granted = () => {
-      this.#rangesMissing -= 1;
-      if (this.#rangesMissing > 0) return;
-      this.crossShardWrites.whenClear(both, () =>
-        this.attached.whenLeased(() => {
-          if (!this.crossShardWrites.isCrossing(locks)) this.#begin();
-          else this.attached.hold.cross(() => this.#beginCrossing());
-        }),
-      );
-    };
-    const all = foreign === undefined ? both : [...both, foreign];
-    for (const { offsetBytes, lengthBytes, lock = this.attached.ranges } of all) {
-      const range = lock.write(offsetBytes, offsetBytes + lengthBytes, granted, whole);
+    const granted = () => this.lockGranted();
+    for (const wanted of [locks, locks.also, locks.foreign]) {
+      if (wanted === undefined) continue;
+      const { offsetBytes, lengthBytes, lock = this.attached.ranges } = wanted;
+      const range = lock.write(offsetBytes, offsetBytes + lengthBytes, granted, locks.whole);
       if (range === null) {
-        this.#state = "settled";
-        for (const held of this.#ranges) held.lock.release(held);
-        this.answer(unavailable("too many commands are under way"));
-        return;
+        for (const held of this.#held) held.lock.release(held);
+        return false;
       }
-      this.#ranges.push(range);
-      if (range.blockers > 0) this.#rangesMissing += 1;
+      this.#held.push(range);
+      if (range.blockers > 0) this.locksMissing += 1;
     }
     this.#listNode = this.#unsettled.enter(this);
-    this.#rangesMissing += 1;
-    if (confirm === undefined) granted();
-    else confirm((refusal) => (refusal === null ? granted() : this.fail(refusal)));
+    return true;
   }
 
-  #beginCrossing(): void {
-    this.#isCrossing = this.#state === "waiting";
-    if (this.#isCrossing) this.#begin();
-    else this.attached.hold.endCrossing();
-  }
-
-  #begin(): void {
-    if (this.#state !== "waiting") return;
-    const refusal = this.attached.refusalNow(this, this.access);
-    if (refusal !== null) {
-      this.fail(refusal);
-      return;
-    }
+  begin(): void {
+    assert(this.#state === "waiting", "a command that has failed passes no more start gates");
     this.#state = "writing";
     this.#mirroredNow()?.begin();
     const { stages } = this.attached.stats;
@@ -326,8 +277,15 @@ class WriteOperation extends Operation implements PieceCommand {
   fail(fault: VolumeFault): void {
     this.#fault ??= fault;
     // The write may have landed, so the answer must not say that it was cancelled.
-    if (this.#awaitsMirror) this.answer(unavailable("the other site has not confirmed the write"));
+    if (this.#needsMirror) this.answer(unavailable("the other site has not confirmed the write"));
     if (this.isCancelled() || this.#state === "settled") return;
+    this.gate = null;
+    if (this.#listNode === null) {
+      // It was refused before it had a place in the order, so it holds nothing.
+      this.#state = "settled";
+      this.answer(fault);
+      return;
+    }
     this.#state = this.#haveAllBegun() ? "finishing" : "cancelling";
     this.#change.source.abandon();
     for (const write of [...this.#inFlight]) {
@@ -352,41 +310,65 @@ class WriteOperation extends Operation implements PieceCommand {
     const landed = this.#state !== "cancelling" && this.#landedCount === this.#startedCount;
     const isShort = this.#shortPieces().length > 0;
     this.#state = "settled";
-    if (this.#listNode !== null) this.#unsettled.leave(this.#listNode);
-    if (this.#isCrossing) this.attached.hold.endCrossing();
+    this.#unsettled.leave(this.#listNode!);
+    if (this.isCrossing) this.attached.hold.endCrossing();
     // The write has landed, so the answer must not say that it was cancelled.
     const fault = !landed ? this.#fault : isShort ? unavailable("too few copies were made") : null;
     if (fault === null) {
       assert(landed && !isShort, "a write that is answered GOOD has all the copies that it needs");
       this.attached.stats.degradedWrites += this.#underReplicated.length;
     }
-    const mirrored = this.#mirroredNow();
-    if (mirrored !== null) this.#answerAfterMirror(mirrored, fault);
-    else {
-      this.attached.hold.answer(() => {
-        // Answer before unlocking, so that waiting commands cannot overtake the answer.
-        this.answer(fault);
-        this.#unlock();
-      });
-    }
+    this.#answerInTurn(fault);
   }
 
-  #answerAfterMirror(mirrored: MirroredWrite, fault: VolumeFault | null): void {
+  // Passing the answer gates.
+
+  #answerInTurn(fault: VolumeFault | null): void {
     const { attached } = this;
+    const mirrored = this.#mirroredNow();
+    this.#outcome = fault;
     // An error promises nothing, except that a miscompare tells the host about the data.
-    if (fault !== null && fault.code !== "miscompare")
-      attached.hold.answer(() => this.answer(fault));
-    else this.#awaitsMirror = true;
+    this.#needsMirror = mirrored !== null && (fault === null || fault.code === "miscompare");
     if (attached.isEnded()) this.fail(attached.endFault());
-    mirrored.settle(
-      // Without the lease, another brick may have begun a session whose resync lacks this write.
-      () => attached.whenLeased(() => attached.hold.answer(() => this.answer(fault))),
+    passAnswerGates(this);
+    mirrored?.settle(
+      () => {
+        this.#isMirrored = true;
+        this.#onMirrored?.();
+      },
       () => attached.hold.answer(() => this.#unlock()),
     );
   }
 
+  awaitsMirror(): boolean {
+    return this.#needsMirror && !this.#isMirrored;
+  }
+
+  waitForMirror(pass: () => void): void {
+    this.#onMirrored = pass;
+  }
+
+  /**
+   * The shards fence an old gateway's writes. But without the lease, another brick may have begun
+   * a mirror session whose resync lacks this write.
+   */
+  answerNeedsLease(): boolean {
+    return this.#needsMirror;
+  }
+
+  tellsOfWrite(): boolean {
+    return true;
+  }
+
+  deliver(): void {
+    // Answer before unlocking, so that waiting commands cannot overtake the answer.
+    this.answer(this.#outcome);
+    // A mirror decides itself when the ranges are free.
+    if (this.#mirrored === null) this.#unlock();
+  }
+
   #unlock(): void {
-    for (const range of this.#ranges) range.lock.release(range);
+    for (const range of this.#held) range.lock.release(range);
     this.memory?.release();
   }
 

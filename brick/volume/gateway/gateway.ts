@@ -1,20 +1,17 @@
-import { type VolumeRecord, volumeByUuid } from "../../cluster/cluster-state.ts";
+import type { VolumeRecord } from "../../cluster/cluster-state.ts";
 import { pauseFor } from "../../platform/pause.ts";
-import { sectorBytes } from "../../sizes.ts";
-import type { VolumeDone, VolumeFault, VolumeRead, VolumeTask } from "../volume.ts";
+import type { VolumeDone, VolumeRead } from "../volume.ts";
 import {
-  type CopyCommand,
-  commandBytes,
-  isTooLong,
   type VolumeChange,
   type VolumeCommand,
   VolumeCommands,
   type VolumeResult,
 } from "../volume-command.ts";
+import { Arrival, rangeFault, sourceVolume, tooLong } from "./arrival.ts";
 import { AttachedVolume, type GatewayDeps } from "./attached-volume.ts";
 import { atomicWriteOf, type Change, copyOf, lossOf, unmapOf, writeOf } from "./change.ts";
-import { mayCarry } from "./copy-carrier.ts";
 import { CrossShardWrites } from "./cross-shard-writes.ts";
+import { passArrivalGates } from "./gates.ts";
 import { Allocations } from "./gateway-allocation.ts";
 import { type Abandonable, Reads } from "./gateway-reads.ts";
 import { Writes } from "./gateway-writes.ts";
@@ -52,68 +49,45 @@ export class Gateway extends VolumeCommands<Origin> {
     return this.attached.epoch;
   }
 
-  run(command: VolumeCommand, origin: Origin = ours): Promise<VolumeResult> {
-    const { task } = origin;
-    if (this.attached.throttle.appliesTo(task)) return this.#runThrottled(command, origin, task);
-    return this.runNow(command, origin);
-  }
-
-  #runThrottled(command: VolumeCommand, origin: Origin, task: VolumeTask): Promise<VolumeResult> {
+  run(command: VolumeCommand, origin: Origin = ours, hasWaited = false): Promise<VolumeResult> {
     return new Promise((resolve) => {
-      this.attached.throttle.wait(task, this.#movedBytes(command), (fault) =>
-        resolve(fault === null ? this.runNow(command, origin) : { ok: false, fault }),
-      );
+      const arrival = new Arrival(this.attached, command, origin, resolve, this.#start);
+      passArrivalGates(arrival, hasWaited);
     });
-  }
-
-  /** The bytes that count towards a limit on bandwidth. A change of the map alone moves none. */
-  #movedBytes(command: VolumeCommand): number {
-    const moves =
-      command.type === "copy"
-        ? mayCarry(this.attached, command, this.#sourceVolume(command))
-        : command.type !== "unmap" && command.type !== "allocation";
-    return moves ? commandBytes(command) : 0;
   }
 
   /** Runs a command that has waited for the volume's limits, or need not. */
   runNow(command: VolumeCommand, origin: Origin): Promise<VolumeResult> {
-    const { offsetBytes } = command;
-    const lengthBytes = commandBytes(command);
-    if (isTooLong(command, lengthBytes)) return tooLong;
-    const sourceFault = command.type === "copy" ? this.#sourceFault(command) : null;
-    const fault = sourceFault ?? this.#rangeFault(offsetBytes, lengthBytes);
-    if (fault !== null) return Promise.resolve({ ok: false, fault });
-    if (command.type === "allocation") {
-      return this.#allocations.run(offsetBytes, lengthBytes, command.runsMax, origin);
-    }
-    if (command.type === "read") {
-      if (lengthBytes === 0) return Promise.resolve({ ok: true, buffers: [] });
-      return this.#reads.run(offsetBytes, lengthBytes, origin);
-    }
-    if (lengthBytes === 0) return Promise.resolve({ ok: true });
-    if (this.attached.isAtQuota && command.type !== "unmap" && origin.task?.nexus) {
-      // Overwrites are refused too, because they take space under a snapshot.
-      this.attached.platform.trace("quota.refused", { volume: this.attached.record.name });
-      const { task, portal = null } = origin;
-      const refusal = this.attached.refusalNow({ task, portal }, "write");
-      return Promise.resolve({ ok: false, fault: refusal ?? { code: "no_space" } });
-    }
-    return this.#writes.run(this.#changeOf(command, lengthBytes, origin), origin);
+    return this.run(command, origin, true);
   }
+
+  readonly #start = ({ command, lengthBytes, origin, resolve }: Arrival): void => {
+    const { offsetBytes } = command;
+    if (command.type === "allocation") {
+      resolve(this.#allocations.run(offsetBytes, lengthBytes, command.runsMax, origin));
+    } else if (command.type === "read") {
+      if (lengthBytes === 0) resolve({ ok: true, buffers: [] });
+      else this.#reads.run(offsetBytes, lengthBytes, origin, resolve);
+    } else if (lengthBytes === 0) resolve({ ok: true });
+    else this.#writes.run(this.#changeOf(command, lengthBytes, origin), origin, resolve);
+  };
 
   /** Unmaps a range for a sanitize, during which all other commands are refused. */
   erase(offsetBytes: number, lengthBytes: number): Promise<VolumeDone> {
-    const fault = this.#rangeFault(offsetBytes, lengthBytes);
+    const fault = rangeFault(this.attached, offsetBytes, lengthBytes);
     if (fault !== null) return Promise.resolve({ ok: false, fault });
-    return this.#writes.run(unmapOf(offsetBytes, lengthBytes, "erase"), ours);
+    const change = unmapOf(offsetBytes, lengthBytes, "erase");
+    return new Promise((resolve) => this.#writes.run(change, ours, resolve));
   }
 
   /** Makes sectors of one grain read as lost until they are overwritten, like SCSI's WR_UNCOR. */
   markLost(offsetBytes: number, lengthBytes: number): Promise<VolumeDone> {
-    if (lengthBytes === 0 || crossesGrains(offsetBytes, lengthBytes)) return tooLong;
-    const fault = this.#rangeFault(offsetBytes, lengthBytes);
+    const fits = lengthBytes > 0 && !crossesGrains(offsetBytes, lengthBytes);
+    const fault = fits ? rangeFault(this.attached, offsetBytes, lengthBytes) : tooLong;
     if (fault !== null) return Promise.resolve({ ok: false, fault });
-    return this.#writes.run(lossOf(offsetBytes, lengthBytes), ours);
+    return new Promise((resolve) =>
+      this.#writes.run(lossOf(offsetBytes, lengthBytes), ours, resolve),
+    );
   }
 
   /**
@@ -173,8 +147,8 @@ export class Gateway extends VolumeCommands<Origin> {
 
   /** Whether no command is in flight, and no timed-out write can still commit. */
   isIdle(): boolean {
-    const { operationCount, ranges, throttle } = this.attached;
-    return operationCount === 0 && ranges.heldCount === 0 && throttle.waitingCount === 0;
+    const { commands, ranges, throttle } = this.attached;
+    return commands.count === 0 && ranges.heldCount === 0 && throttle.waitingCount === 0;
   }
 
   /**
@@ -208,39 +182,12 @@ export class Gateway extends VolumeCommands<Origin> {
       case "unmap":
         return unmapOf(command.offsetBytes, lengthBytes, "write");
       case "copy":
-        return copyOf(command, this.attached, this.#sourceVolume(command)!, origin);
+        return copyOf(command, this.attached, sourceVolume(this.attached, command)!, origin);
       default:
         return atomicWriteOf(command, lengthBytes, this.#reads);
     }
-  }
-
-  /** Validates a range. It may come from another brick, so a bad one must not crash this one. */
-  #rangeFault(offsetBytes: number, lengthBytes: number): VolumeFault | null {
-    if (this.attached.isEnded()) return this.attached.endFault();
-    return outside(offsetBytes, lengthBytes, this.attached.record.sizeBytes);
-  }
-
-  #sourceFault(copy: CopyCommand): VolumeFault | null {
-    const volume = this.#sourceVolume(copy);
-    if (volume === undefined) return { code: "deleted" };
-    return outside(copy.source.offsetBytes, copy.lengthBytes, volume.sizeBytes);
-  }
-
-  #sourceVolume({ source }: CopyCommand): VolumeRecord | undefined {
-    return volumeByUuid(this.attached.state(), source.uuid);
   }
 }
 
 /** The origin of commands that the cluster issues itself. */
 const ours: Origin = {};
-
-function outside(offsetBytes: number, lengthBytes: number, sizeBytes: number): VolumeFault | null {
-  const whole = offsetBytes % sectorBytes === 0 && lengthBytes % sectorBytes === 0;
-  const inside = offsetBytes >= 0 && lengthBytes >= 0 && offsetBytes + lengthBytes <= sizeBytes;
-  return whole && inside ? null : { code: "out_of_range", sizeBytes };
-}
-
-const tooLong = Promise.resolve<VolumeDone>({
-  ok: false,
-  fault: unavailable("the range is longer than one command may be"),
-});

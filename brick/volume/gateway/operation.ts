@@ -10,6 +10,15 @@ export function unavailable(reason: string): VolumeFault {
   return { code: "unavailable", reason };
 }
 
+export const tooMany = unavailable("too many commands are under way");
+
+export interface Range {
+  readonly offsetBytes: number;
+  readonly lengthBytes: number;
+  /** True if it is written atomically: no read may see only a part of it. */
+  readonly whole?: boolean;
+}
+
 /** Identifies the portal that received a command, so that a later outage of it can be detected. */
 export interface PortalStamp {
   readonly brick: BrickNumber;

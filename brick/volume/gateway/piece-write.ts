@@ -129,13 +129,13 @@ export class PieceWrite {
     return true;
   }
 
-  /** See `Operation.waitsFor`. */
+  /** See `Operation.workWait`. */
   waitsFor(): string {
     const { attached } = this.#command;
     const { part, group = [this.piece] } = this.piece;
     if (this.#storing === null) {
       const { grain } = this.#isHandedOff ? group.at(-1)! : this.piece;
-      return attached.shardWait(shardOf(attached.record, grain));
+      return attached.commands.shardWait(shardOf(attached.record, grain));
     }
     const named = (bricks: readonly BrickNumber[]) => awaitedBricksText(attached.state(), bricks);
     if (part !== undefined) return `${named(part.holders)} to confirm a chunk of its source`;

@@ -5,7 +5,7 @@ import { VolumesBench } from "../../../test/testing/volume/volumes-bench.ts";
 import type { IoLimits } from "../../cluster/records/io-limits.ts";
 import { newUnit, type ReserveOut, reservationType } from "../../logical-unit/unit-record.ts";
 import { type BrickNumber, KiB, MiB } from "../../sizes.ts";
-import { throttledCommandsMax, throttledMsMax } from "../gateway/throttle.ts";
+import { throttledCommandsMax, throttledMsMax } from "../limits/throttle.ts";
 import { VolumeTask } from "../volume.ts";
 
 const nexus = { initiatorPort: "iqn.2026-11.example:x,i,0x00023d000001", targetPort: 2 };

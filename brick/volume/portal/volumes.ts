@@ -36,8 +36,8 @@ import type { GatewayDeps } from "../gateway/attached-volume.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import type { MirrorGate } from "../gateway/mirror-gate.ts";
 import type { PortalStamp } from "../gateway/operation.ts";
-import { ProjectThrottles } from "../gateway/project-throttles.ts";
 import { ReadAheadBudget } from "../gateway/read-ahead-budget.ts";
+import { ProjectThrottles } from "../limits/project-throttles.ts";
 import { type VolumeOptions, volumeOptionsDefault } from "../options.ts";
 import {
   type BackupSource,

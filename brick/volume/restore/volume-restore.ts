@@ -204,7 +204,7 @@ export class VolumeRestore implements Restoring {
 
   /** The next background fetch. It yields to on-demand fetches, and is throttled by host I/O. */
   #nextRun(): Run | null {
-    const isBusy = this.#attached.operationCount > 0;
+    const isBusy = this.#attached.commands.count > 0;
     if (this.#asked.size > 0 || this.#fetches >= (isBusy ? 1 : otherFetchesMax)) return null;
     // The cursor may have passed a grain that `#here` has since forgotten.
     if (this.#isMissing(this.#here.upTo)) this.#next = Math.min(this.#next, this.#here.upTo);

@@ -7,7 +7,7 @@ import { sized } from "../../tiers/run-size.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { greedyHost, serveAt } from "../testing/greedy-host.ts";
 
-/** Limits on IOPS and bandwidth in a whole cluster (brick/volume/gateway/throttle.ts). */
+/** Limits on IOPS and bandwidth in a whole cluster (brick/volume/limits/throttle.ts). */
 
 function assertWithin5Percent(got: number, limit: number): void {
   assert.ok(Math.abs(got / limit - 1) <= 0.05, `got ${got} at a limit of ${limit}`);

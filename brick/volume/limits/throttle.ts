@@ -3,7 +3,6 @@ import type { Clock, TimerHandle } from "../../platform/platform.ts";
 import { slowCommandMs } from "../slow-commands.ts";
 import type { VolumeStats } from "../stats.ts";
 import type { VolumeFault, VolumeTask } from "../volume.ts";
-import { unavailable } from "./operation.ts";
 
 /**
  * One busy volume can slow all others down, so operators set limits on IOPS and bandwidth. A volume
@@ -100,11 +99,11 @@ export class ThrottleGroup {
   }
 }
 
-type LimitOwner = "volume" | "project";
+export type LimitOwner = "volume" | "project";
 
-interface ThrottleObserver {
-  slow(sinceMs: number, owner: LimitOwner): void;
-  refused(): void;
+export interface ThrottleObserver {
+  noteLimited(sinceMs: number, owner: LimitOwner): void;
+  noteRefusedByLimit(): void;
 }
 
 /** Makes the commands of one attached volume wait for its limits and those of its project. */
@@ -192,7 +191,7 @@ export class Throttle {
     const waitMs = Math.max(this.#own.waitMs(nowMs), allowance.waitMs(nowMs));
     if (waitMs > 0) this.#limiting = allowance.waitMs(nowMs) < waitMs ? "volume" : "project";
     if (nowMs - oldest.sinceMs >= slowCommandMs)
-      this.#observer.slow(oldest.sinceMs, this.#limiting);
+      this.#observer.noteLimited(oldest.sinceMs, this.#limiting);
     const leftMs = Math.max(0, oldest.sinceMs + throttledMsMax - nowMs);
     if (leftMs === 0) this.#refuse(oldest);
     else if (waitMs === 0) {
@@ -205,8 +204,9 @@ export class Throttle {
 
   #refuse(waiter: Waiter): void {
     this.#stats.throttledBusy += 1;
-    this.#observer.refused();
-    this.#end(waiter, unavailable("too many commands wait for the volume's limits"));
+    this.#observer.noteRefusedByLimit();
+    const reason = "too many commands wait for the volume's limits";
+    this.#end(waiter, { code: "unavailable", reason });
   }
 
   #end(waiter: Waiter, refusal: VolumeFault | null): void {
