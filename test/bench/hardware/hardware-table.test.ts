@@ -37,3 +37,9 @@ test("Ceph's rate on other hardware, or in another scenario or job, is not compa
   const rows = [row("END", 300), ...others.map((changed) => row("Ceph", 100, changed))];
   assert.equal(lineOf(rows, "END", 6), "new writes END 1 300 1000");
 });
+
+test("a ratio is marked if the processor has held back its other side", () => {
+  const beside = (linkBusy: number) => [row("END", 2), row("Ceph", 1, { cpuBusy: 1, linkBusy })];
+  assert.equal(lineOf(beside(0.5), "END", 6), "new writes END 1 2 2.00*");
+  assert.equal(lineOf(beside(0.9), "END", 6), "new writes END 1 2 2.00");
+});

@@ -44,7 +44,12 @@ export const legend = `rate, limit     commands a second, scaled back to the mod
 wire ... from   KiB for each command: on all links, to all disks, and from them
 flushes, CPU us of all disks and storage processes, for each command; background work counts
 %link, %disk    how busy the busiest one was
-%CPU            how busy this machine was; above 90, the rate may say nothing of the model`;
+%CPU            how busy this machine was
+*               in one of these runs, the processor was full, and no link or disk was`;
+
+function isProcessorBound({ cpuBusy, linkBusy, diskBusy }: Figures): boolean {
+  return cpuBusy > 0.9 && Math.max(linkBusy, diskBusy) < 0.8;
+}
 
 export function caseOf({ hardware, scenario, job }: HardwareRow): string {
   return `${hardware}/${scenario}/${job}`;
@@ -62,21 +67,22 @@ export function hardwareTables(rows: readonly HardwareRow[]): string {
 
 function linesOfCase(rows: readonly HardwareRow[]): (string | number)[][] {
   const byTarget = Map.groupBy(rows, ({ target }) => target);
-  const cephRates = [plainCeph, nearCeph]
-    .filter((target) => byTarget.has(target))
-    .map((target) => median(byTarget.get(target)!.map(({ rate }) => rate)));
+  const rateOf = (runs: readonly HardwareRow[]) => median(runs.map(({ rate }) => rate));
+  const [ceph] = [plainCeph, nearCeph]
+    .flatMap((target) => (byTarget.has(target) ? [byTarget.get(target)!] : []))
+    .sort((a, b) => rateOf(b) - rateOf(a));
   return [...byTarget].map(([target, runs]) => {
     const of = (figure: keyof Figures) => median(runs.map((run) => run[figure]));
     const { scenario, job, limit } = runs[0]!;
-    const pairRatios = runs.flatMap((run) =>
-      rows
-        .filter((other) => other.target === run.against && other.round === run.round)
-        .map((other) => run.rate / other.rate),
-    );
+    const partnersOf = (run: HardwareRow) =>
+      rows.filter((other) => other.target === run.against && other.round === run.round);
+    const pairRatios = runs.flatMap((run) => partnersOf(run).map((other) => run.rate / other.rate));
+    const ratioText = (ratio: number, others: readonly HardwareRow[]) =>
+      `${ratio.toFixed(2)}${[...runs, ...others].some(isProcessorBound) ? "*" : ""}`;
     return [
       ...[scenario, job, target, runs.length, rounded(of("rate"))],
-      cephRates.length === 0 ? "" : (of("rate") / Math.max(...cephRates)).toFixed(2),
-      pairRatios.length === 0 ? "" : median(pairRatios).toFixed(2),
+      ceph === undefined ? "" : ratioText(of("rate") / rateOf(ceph), ceph),
+      pairRatios.length === 0 ? "" : ratioText(median(pairRatios), runs.flatMap(partnersOf)),
       ...[rounded(limit), percent(of("rate") / limit), rounded(of("p99Ms"))],
       ...[of("wireBytes"), of("writtenBytes"), of("readBytes")].map((it) => rounded(it / KiB)),
       ...[of("flushes").toFixed(2), rounded(of("cpuUs"))],
