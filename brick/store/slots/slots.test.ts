@@ -278,10 +278,12 @@ test("at most 4 MiB of slots are written at a time", async () => {
   assert.equal(counters.slotBytesWritten - beforeBytes, 80 * slotBytes);
 });
 
-/** A store with a segment of slots, on a disk whose flushes are slow. */
+/** A store with a segment of slots and zeros ahead of its log, on a disk whose flushes are slow. */
 async function slowScene(): Promise<Scene> {
   const scene = await Scene.open();
   await scene.put([1]);
+  await turns();
+  scene.platform.fireTimers();
   await turns();
   let nowMs = 0;
   scene.platform.clock.nowMs = () => (nowMs += 2);
