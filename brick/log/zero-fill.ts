@@ -100,7 +100,7 @@ export class ZeroFill {
     const segment = this.#next();
     if (segment === null) return;
     if (this.#isUrgent()) this.#begin(segment);
-    else this.#wait(this.#quietMs);
+    else if (this.#timer === null) this.#wait(this.#quietMs);
   }
 
   /** How long to pause after a zeroing write that began at `begunMs`. */
@@ -164,6 +164,8 @@ export class ZeroFill {
   }
 
   #begin(segment: Segment): void {
+    // The end of one write lets the log into the range, where a second one would wipe batches.
+    assert(this.#filling === null, "only one write of zeros runs at a time");
     this.#timer?.cancel();
     this.#timer = null;
     this.#filling = segment;
