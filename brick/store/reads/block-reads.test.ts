@@ -155,6 +155,23 @@ test("no damage to a block or to its check lets wrong bytes be served", async ()
   }
 });
 
+test("an unreadable block marks its chunk as damaged, unless the error passes", async () => {
+  for (const failures of [1, Number.POSITIVE_INFINITY]) {
+    const platform = new TracePlatform();
+    const store = await open(platform);
+    const chunk = chunkOf(1, slotBytes);
+    await put(store, chunk);
+    const reported: Buffer[] = [];
+    store.chunks.onDamaged = (key) => reported.push(key);
+    const slots = segmentPath(store.chunks.locate(chunk.key)!.segment, true);
+    let left = failures;
+    platform.fail = (call, path) =>
+      call === "read" && path === slots && left-- > 0 ? "EIO" : null;
+    assert.equal(await isServed(store, chunk, 5), false);
+    assert.deepEqual(reported, failures === 1 ? [] : [chunk.key]);
+  }
+});
+
 test("after any power cut while a slot is reused, its chunk's blocks are served", async () => {
   const { platform, old, chunk } = await reuseSlot();
   let served = 0;

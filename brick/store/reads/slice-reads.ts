@@ -167,12 +167,12 @@ export class SliceReads {
     if (serves(known, span)) {
       const range = provableRange(known, span, entry.lengthBytes);
       const bytes = await this.#readPart(wanted, range.fromBytes, range.lengthBytes);
-      return bytes === null ? unread : { ok: true, outboard: known, bytes };
+      if (bytes !== null) return { ok: true, outboard: known, bytes };
+    } else if (!entry.damaged) {
+      const whole = await this.#readPart(wanted, 0, entry.lengthBytes);
+      const found = whole === null ? null : this.#takeFromWhole(wanted, whole);
+      if (found !== null) return found;
     }
-    const { lengthBytes, damaged } = entry;
-    const whole = damaged ? null : await this.#readPart(wanted, 0, lengthBytes);
-    const found = whole === null ? null : this.#takeFromWhole(wanted, whole);
-    if (found !== null) return found;
     // ChunkReads diagnoses the fault, and marks the chunk if it is damaged.
     const read = await this.#reads.read(key, entry);
     return read.ok ? unread : read;

@@ -93,12 +93,13 @@ export class ChunkReader {
   /**
    * Starts or joins a search for the chunk's plain bytes. Requests are batched until `flush`. With
    * `mayBeReleased`, the search ends once all holders lack the chunk: the map knows more than the
-   * other bricks then.
+   * other bricks then. A new search among copies begins at the holder `first`, if that is given.
    */
-  fetch(chunk: SizedChunk, done: Done, mayBeReleased = false): void {
+  fetch(chunk: SizedChunk, done: Done, mayBeReleased = false, first?: BrickNumber): void {
     const isBrief = mayBeReleased && chunk.owner !== noOwner;
     const running = this.#searches.get(searchName(chunk));
-    if (running === undefined || running.owner === chunk.owner) this.#search(chunk, done, isBrief);
+    if (running === undefined || running.owner === chunk.owner)
+      this.#search(chunk, done, isBrief, first);
     // Bricks may have answered that search before this owner stored the chunk again.
     else
       running.waiting.push((found) =>
@@ -106,7 +107,7 @@ export class ChunkReader {
       );
   }
 
-  #search(chunk: SizedChunk, done: Done, isBrief: boolean): void {
+  #search(chunk: SizedChunk, done: Done, isBrief: boolean, first?: BrickNumber): void {
     const name = searchName(chunk);
     const running = this.#searches.get(name);
     if (running !== undefined) {
@@ -115,7 +116,9 @@ export class ChunkReader {
       return;
     }
     const { key, holders, dataFragments } = chunk;
-    const search = newSearch(key, name, dataFragments ? [] : this.#sortHints(key, holders), done);
+    let hints = dataFragments ? [] : this.#sortHints(key, holders);
+    if (first !== undefined) hints = hints.toSorted((a, b) => +(b === first) - +(a === first));
+    const search = newSearch(key, name, hints, done);
     if (chunk.compressedSectors) search.plainBytes = chunk.chunkSectors * sectorBytes;
     search.owner = chunk.owner;
     search.isBrief = isBrief;

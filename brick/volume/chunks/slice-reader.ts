@@ -1,6 +1,6 @@
 import { belongsTo, type ChunkSpan, provenSpan } from "../../chunk/block-checks.ts";
 import { type ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
-import { getStatus } from "../../chunk/chunk-messages.ts";
+import { type GetStatus, getStatus } from "../../chunk/chunk-messages.ts";
 import { isIntact } from "../../chunk/fragment.ts";
 import { newChunkKey, type OutboardKeeper } from "../../chunk/key.ts";
 import {
@@ -24,9 +24,12 @@ const sweepEveryMs = 10;
 /** A read of slices counts as this fraction of a chunk read in a brick's load (`BrickLatency`). */
 const frameWeight = 1 / 4;
 
+/** Why a holder's answer was of no use: it lacks the chunk, or its bytes failed verification. */
+type SliceFault = "absent" | "wrong";
+
 interface Wish extends SlicesWanted {
   /** Gets null if the slices could not be fetched, so that the caller reads the whole chunk. */
-  readonly done: (bytes: Buffer | null, isAbsent?: boolean) => void;
+  readonly done: (bytes: Buffer | null, fault?: SliceFault) => void;
   /** The chunk's cached outboard, or null to fetch it with the slices. */
   readonly outboard: Buffer | null;
 }
@@ -91,8 +94,10 @@ export class SliceReader {
 
   #fetchOwn(wanted: SlicesWanted, done: Wish["done"]): void {
     const read = this.#own.read(wanted.key, wanted);
-    const end = (slices: SliceRead) =>
-      done(this.#verifiedOwn(slices, wanted), !slices.ok && slices.fault.code === "absent");
+    const end = (slices: SliceRead) => {
+      const proven = this.#verifiedOwn(slices, wanted);
+      done(proven, faultOf(getStatus[slices.ok ? "found" : slices.fault.code], proven));
+    };
     if (!(read instanceof Promise)) {
       end(read);
       return;
@@ -192,7 +197,7 @@ export class SliceReader {
       const sinceMs = stages.since(stage.readVerify);
       const proven = fits ? this.#verified(wish, results[index]!) : null;
       stages.took(stage.readVerify, sinceMs);
-      wish.done(proven, fits && results[index]!.status === getStatus.absent);
+      wish.done(proven, fits ? faultOf(results[index]!.status, proven) : undefined);
     }
   }
 
@@ -223,4 +228,9 @@ export class SliceReader {
       if (this.#frames.length > 0) this.#startSweep();
     });
   }
+}
+
+function faultOf(status: GetStatus, proven: Buffer | null): SliceFault | undefined {
+  if (status === getStatus.absent) return "absent";
+  return status === getStatus.found && proven === null ? "wrong" : undefined;
 }

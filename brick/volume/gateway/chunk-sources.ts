@@ -2,6 +2,7 @@ import { blockBytes, unitBytesOf } from "../../chunk/block-checks.ts";
 import { blocksPart, wholePart } from "../../chunk/chunk-cache.ts";
 import { isAsWritten, plainKeyOf } from "../../map/table/grain.ts";
 import { giveBack, isLent, LentMemory } from "../../memory/lent-memory.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import type { FetchOutcome } from "../chunks/fetch-outcome.ts";
 import type { SlicesWanted } from "../chunks/slice-plan.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
@@ -108,8 +109,8 @@ export class ChunkSources {
     const { fragment } = wanted;
     const able = fragment ? holders.slice(fragment.index, fragment.index + 1) : holders;
     const brick = reader.preferredHolder(key, able);
-    slices.fetch(wanted, brick, (bytes, isAbsent) => {
-      if (isAbsent)
+    slices.fetch(wanted, brick, (bytes, fault) => {
+      if (fault === "absent")
         this.#attached.healMissing(part.grain, [{ key: (fragment ?? extent).key, brick: brick! }]);
       if (bytes !== null) chunks.put(key, bytes, cachePart);
       if (part.round !== round) return;
@@ -117,7 +118,9 @@ export class ChunkSources {
         this.#receiver.chunkFound(part, index, bytes, fromBytes);
         return;
       }
-      if (!this.#queueForOwnDisk(part, index, round)) this.#askHolders(part, index, round);
+      // A holder sends parts unverified, so only a read of its whole copy tells it of the damage.
+      if (fault === "wrong") this.#askHolders(part, index, round, brick!);
+      else if (!this.#queueForOwnDisk(part, index, round)) this.#askHolders(part, index, round);
       this.flush();
     });
     return true;
@@ -132,14 +135,14 @@ export class ChunkSources {
     return true;
   }
 
-  #askHolders(part: Part, index: number, round: number): true {
+  #askHolders(part: Part, index: number, round: number, first?: BrickNumber): true {
     const done = (outcome: FetchOutcome) => {
       // Repair may have moved the fragment. With the cached holders, every read would decode.
       if (outcome.ok && outcome.isDegraded) this.#attached.map.forget(part.grain);
       if (outcome.ok && outcome.missing) this.#attached.healMissing(part.grain, outcome.missing);
       if (part.round === round) this.#fetched(part, index, outcome);
     };
-    this.#attached.reader.fetch(part.extents[index]!, done, round === 1);
+    this.#attached.reader.fetch(part.extents[index]!, done, round === 1, first);
     return true;
   }
 

@@ -418,8 +418,7 @@ test("partial reads of local chunks need no message, and are verified", async ()
   for (const [name, bytes] of own.chunks)
     own.chunks.set(name, Buffer.from(bytes).fill(0, 8 * KiB, 9 * KiB));
   assert.ok(bytesOf(await read(bench, 8 * KiB, 4 * KiB)).equals(expected));
-  // The damaged chunk was read twice: first as a slice, then whole.
-  assert.deepEqual([own.ownReads, own.sliceGets], [3, 0]);
+  assert.deepEqual([own.ownReads, own.sliceGets, own.checkedGets], [2, 0, 1]);
 });
 
 test("a partial read does not wait for a local disk that hangs", async () => {

@@ -70,3 +70,22 @@ test("a damaged block is not served, even with checks that agree with it", async
     assert.equal((await read(bench, 20 * KiB, 4 * KiB)).ok, false);
   }
 });
+
+test("the holder of a damaged block is asked to verify its chunk, though others have it", async () => {
+  const prng = new Prng(3);
+  for (const level of [1, 2]) {
+    const { bench, bricks } = await storedElsewhere(level);
+    for (let count = 0; count < 16; count += 1) {
+      const data = prng.fill(Buffer.alloc(64 * KiB));
+      await write(bench, 0, data);
+      for (const brick of bricks) [brick.sliceGets, brick.checkedGets] = [0, 0];
+      await read(bench, 0, 4 * KiB);
+      const holder = bricks.find(({ sliceGets }) => sliceGets > 0)!;
+      holder.chunks.get(chunkKey(data).toString("hex"))![21 * KiB]! ^= 1;
+      const block = bytesOf(await read(bench, 20 * KiB, 4 * KiB));
+      assert.ok(block.equals(data.subarray(20 * KiB, 24 * KiB)));
+      assert.deepEqual([holder.sliceGets, holder.checkedGets], [2, 1], `chunk ${count}`);
+      assert.equal(bench.stats.damagedCopyReads, count + 1);
+    }
+  }
+});
