@@ -97,6 +97,7 @@ export class Log {
   #queuedSinceMs = 0;
   /** Runs while the next commit waits for more records. */
   #waitTimer: TimerHandle | null = null;
+  #isHurried = false;
   #isBeginDue = false;
   #isCommitting = false;
   #isInCallbacks = false;
@@ -134,6 +135,12 @@ export class Log {
     if (this.#queue.length === 0) this.#queuedSinceMs = this.stages.since(stage.writeQueue);
     this.#queue.push(record);
     this.#countQueued(record, 1);
+    this.#wake();
+  }
+
+  /** The next commit does not wait for a host's record. Call it when a host waits elsewhere. */
+  hurry(): void {
+    this.#isHurried = true;
     this.#wake();
   }
 
@@ -179,13 +186,14 @@ export class Log {
     const taken = this.#takeBatch();
     if (taken.records.length === 0) return;
     this.#isCommitting = true;
+    this.#isHurried = false;
     this.#commit(taken).catch((error: unknown) => this.#platform.crash(error));
   }
 
   /** Whether the next commit is put off. Each new record asks again, and so does a timer. */
   #waitsForMore(): boolean {
     const { clock } = this.#platform;
-    const waitMs = this.pace.waitMs(clock.nowMs());
+    const waitMs = this.#isHurried ? 0 : this.pace.waitMs(clock.nowMs());
     this.#waitTimer?.cancel();
     this.#waitTimer = null;
     if (waitMs <= 0) return false;

@@ -62,6 +62,7 @@ export class SlotWriter {
     }
     this.#countQueued(record, 1);
     if (this.#queue.push(record) === 1) platform.clock.soon(() => this.#flush());
+    else if (isUrgent(record)) log.hurry();
   }
 
   /** Resolves when all records have reached the log's queue, and no file is in use. */
@@ -90,6 +91,8 @@ export class SlotWriter {
       }
     }
     this.#queue = queue.slice(at);
+    // The slots that keep a host's chunk out may be waiting for a host's commit.
+    if (this.#queue.some(isUrgent)) log.hurry();
     if (writes.length === 0) return;
     this.#track(this.#commit(writes));
     // A stream of large writes should find its next segment ready.

@@ -350,6 +350,25 @@ test("where flushes are slow, a background put waits for a host's commit or a ti
   assert.equal(store.chunks.has(keyOf(4)), true);
 });
 
+test("background puts do not wait for a host whose put is stuck behind them", async () => {
+  for (const count of [64, 65]) {
+    const scene = await Scene.open(new DiskImage(), 48);
+    const { platform, store } = scene;
+    const numbers = Array.from({ length: 80 }, (_, at) => at + 1);
+    await scene.put(numbers);
+    await scene.free(...numbers);
+    await scene.put([100]);
+    store.pace.flushMs = 2;
+    for (const number of numbers.slice(0, count))
+      store.chunks.put(keyOf(number), bytesOf(number), origin, () => {}, { isBackground: true });
+    await turns();
+    assert.equal(store.chunks.has(keyOf(1)), false);
+    void scene.put([101]);
+    await turns();
+    assert.deepEqual([store.chunks.has(keyOf(101)), platform.crashed], [true, null]);
+  }
+});
+
 test("a full file system adds no slots, and the free ones are still used", async () => {
   const scene = await Scene.open();
   await scene.put([1, 2, 3, 4, 5, 6, 7, 8]);
