@@ -102,7 +102,14 @@ function nodeWith(state: ClusterState): BrickNode {
     timing: defaultTiming,
   };
   const clock = { nowMs: () => 0, wallMs: () => wallMs };
-  return { number: 1, control, calls: { request }, platform: { clock } } as unknown as BrickNode;
+  return {
+    number: 1,
+    control,
+    calls: { request },
+    platform: { clock },
+    secrets: { withId: () => Buffer.alloc(32) },
+    rotation: { onState: () => {} },
+  } as unknown as BrickNode;
 }
 
 type Listing = () => Promise<{ readonly ok: boolean }>;
