@@ -103,7 +103,10 @@ class TogetherRun {
 
     this.#say("the faults have ended");
     await untilJobsEnd(cluster, (jobs) => this.#watchSpace(jobs));
-    await untilJobsEnd(oslo.cluster, () => this.#watchSpace());
+    await untilJobsEnd(oslo.cluster, async (jobs) => {
+      await this.#watchSpace();
+      await this.#watchSecondary(jobs);
+    });
     await this.#untilAllHostsWrite();
 
     this.#say("the hosts stop");
@@ -178,6 +181,19 @@ class TogetherRun {
     );
     if (this.#isTooFull() || isCodeBlocked || isCodeTooLate || isDrainBlocked)
       await this.#addBrick();
+  }
+
+  /** More copies follow to the second site even if it has too few bricks. Status asks for one. */
+  async #watchSecondary(jobs: readonly Job[]): Promise<void> {
+    const { cluster, state } = this.#sites.oslo;
+    const isShort = Object.values(state.volumes).some((it) => it.copies > cluster.bricks.length);
+    const isAsked = jobs.some(
+      ({ kind, waitsFor }) => kind === "replicate" && waitsFor?.includes("add 1 brick"),
+    );
+    if (!isShort || !isAsked) return;
+    this.#say("a brick is added at the second site");
+    await cluster.join();
+    this.#count("addedAtSecondary");
   }
 
   #isTooFull(): boolean {
