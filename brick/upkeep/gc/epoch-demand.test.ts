@@ -10,6 +10,7 @@ const rested: GarbageView = {
   marked: 7,
   maySweep: true,
   unreleasedBytes: 0,
+  unsweptBytes: 0,
   capacityBytes: 64_000,
   headroomBytes: 60_000,
   isShort: false,
@@ -100,6 +101,18 @@ test("a brick joins a new GC cycle even while it is still sweeping for the last 
   secondDemand.noteSwept(11);
   const next = { ...begun, gcEpoch: 13, marked: 12, unreleasedBytes: 2500 };
   assert.equal(secondDemand.update(next), undefined);
+});
+
+test("a brick asks again for garbage that was too young for the GC cycle that it joined", () => {
+  const demand = settled();
+  const garbage = { ...later, unreleasedBytes: 500, unsweptBytes: 500, isShort: true };
+  assert.equal(demand.update({ ...garbage, gcEpoch: 10 })?.wantedEpoch, 11);
+  const marked = { ...garbage, gcEpoch: 11, marked: 11 };
+  assert.equal(demand.update(marked), undefined);
+  demand.noteSwept(11);
+  assert.deepEqual(demand.update(marked), { wantedEpoch: 13, urgent: true });
+  demand.noteSwept(13);
+  assert.equal(demand.update({ ...garbage, gcEpoch: 13, marked: 13, unsweptBytes: 0 }), undefined);
 });
 
 test("a brick sweeps once for all the GC epochs it requested, unless space is short", () => {

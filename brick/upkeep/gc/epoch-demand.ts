@@ -18,6 +18,8 @@ export interface GarbageView {
   readonly maySweep: boolean;
   /** The garbage that was left to sweeps since this brick started. */
   readonly unreleasedBytes: number;
+  /** The part of it that the ledger still expects a sweep to free. The throttle counts on that. */
+  readonly unsweptBytes: number;
   /** True until a sweep has shown the brick which of its chunks are shared. */
   readonly ignoresReleases: boolean;
   readonly capacityBytes: number;
@@ -104,7 +106,9 @@ export class EpochDemand {
   /** The epoch to request from the leader, or undefined if there is too little garbage. */
   update(view: GarbageView): { wantedEpoch: number; urgent: boolean } | undefined {
     const { gcEpoch, marked, unreleasedBytes, nowMs, capacityBytes, headroomBytes, isShort } = view;
-    const newBytes = unreleasedBytes - this.#unreleasedBytes;
+    // The requested sweep may have been too early for some garbage, as after joining an epoch.
+    const missedBytes = this.#isSweepPending() ? 0 : view.unsweptBytes;
+    const newBytes = Math.max(missedBytes, unreleasedBytes - this.#unreleasedBytes);
     const isAny = newBytes > 0 || this.#hasExpired || this.#hasLeftovers;
     const waitMs = (isAny ? 1 : uncountedWaits) * this.#options.idleMs;
     const isOverdue = (isAny || this.#hasChanges) && nowMs - this.#askedMs >= waitMs;

@@ -210,6 +210,7 @@ export class Gc {
       marked: state.gc.marked,
       maySweep,
       unreleasedBytes: store.counters.unreleasedBytes,
+      unsweptBytes: this.#ledger.report().deadBytes,
       ignoresReleases: this.#ignoresReleases(),
       capacityBytes: store.space().capacityBytes,
       headroomBytes: store.gauge.headroomBytes(),
