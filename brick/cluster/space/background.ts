@@ -19,6 +19,7 @@ import {
   mayTake,
   reserveBytesOf,
   slackShareOf,
+  usedStepShare,
 } from "./brick-space.ts";
 
 /**
@@ -109,7 +110,10 @@ export function backgroundBytes(state: ClusterState, copies: number): number {
   return writableBytesOn(state, open, Math.max(1, Math.min(copies, bricks.length)));
 }
 
-/** The bricks to try first if a restore or a resync writes to the volume, and some are tight. */
+/**
+ * The order in which to try bricks if a restore or a resync writes to the volume, and some are
+ * tight. Writes that were in flight when the work had to stop go where hosts have the most left.
+ */
 export function backgroundOrder(
   state: ClusterState,
   volume: VolumeRecord,
@@ -120,5 +124,11 @@ export function backgroundOrder(
     volumeNamed(state, volume.name)?.restore !== undefined || isClosedToHosts(state, volume.uuid);
   if (!isBackground) return null;
   const order = writePlacement(state, volume.copies).orderNear(key);
-  return order.filter((brick) => mayTake(brickOf(state, brick), "background"));
+  const stepsOf = (brick: BrickNumber) => stepsIntoHostsShare(brickOf(state, brick)!);
+  return order.toSorted((a, b) => stepsOf(a) - stepsOf(b));
+}
+
+/** In whole steps, so that bricks that are about equally tight still share the writes. */
+function stepsIntoHostsShare(brick: BrickRecord): number {
+  return Math.ceil(Math.max(0, hostsShare - slackShareOf(brick)) / usedStepShare);
 }
