@@ -34,8 +34,8 @@ export const attackMutants: readonly Mutant[] = [
     {
       name: "attacks: an image can be replaced after its check",
       file: "tools/endisk/transfer/source-io.ts",
-      text: "heldPath(local.file)",
-      instead: "real",
+      text: "...local, path: passedImagePath",
+      instead: "...local, path: real",
       scenario: "another user cannot turn a checked image into one that names a file of root",
     },
   ]),

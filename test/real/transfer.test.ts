@@ -29,7 +29,8 @@ const deps: TransferDeps = {
   ask: (route, ...fields) => ask({ data: cluster.data }, route, ...fields),
   signal: new AbortController().signal,
   progress: () => {},
-  note: assert.fail,
+  // A kernel without Landlock, or a container, weakens the sandbox and causes a note.
+  note: (text) => assert.match(text, /^qemu-img (can read all|runs as root)/),
   brickDownMsMax: 60_000,
 };
 

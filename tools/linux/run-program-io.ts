@@ -1,4 +1,4 @@
-import { spawn } from "node:child_process";
+import { type ChildProcessWithoutNullStreams, type StdioOptions, spawn } from "node:child_process";
 import { CommandError, exitCode } from "../exit-codes.ts";
 
 /** Runs the machine's own programs, such as `systemctl`, without a shell and with a timeout. */
@@ -18,6 +18,8 @@ export interface ProgramOptions {
   readonly path?: string;
   /** Kills the program. Unlike the timeout, it waits for the program's end. */
   readonly signal?: AbortSignal;
+  /** The program's descriptors from 3 on. */
+  readonly files?: readonly (number | "ignore")[];
 }
 
 /** What a module takes to run programs, so that a test or a container can run them elsewhere. */
@@ -36,12 +38,14 @@ export const exitNotInstalled = 127;
 export function runProgram(
   program: string,
   args: readonly string[],
-  { timeoutMs = timeoutMsDefault, input = "", path, signal }: ProgramOptions = {},
+  { timeoutMs = timeoutMsDefault, input = "", path, signal, files = [] }: ProgramOptions = {},
 ): Promise<ProgramResult> {
   // Debian leaves the sbin folders out of an ordinary user's PATH.
   const folders = [path, process.env.PATH, "/usr/sbin:/sbin"].filter(Boolean).join(":");
   const env = { ...process.env, LC_ALL: "C", PATH: folders };
-  const child = spawn(program, args, { env, signal, killSignal: "SIGKILL" });
+  const stdio: StdioOptions = ["pipe", "pipe", "pipe", ...files];
+  const options = { env, stdio, signal, killSignal: "SIGKILL" } as const;
+  const child = spawn(program, args, options) as ChildProcessWithoutNullStreams;
   const output = { stdout: "", stderr: "" };
   for (const name of ["stdout", "stderr"] as const) {
     child[name].setEncoding("utf8").on("data", (text: string) => {

@@ -1,7 +1,7 @@
 import { MiB } from "../../../brick/sizes.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { openDrive } from "./drive-reader-io.ts";
-import { type Drive, mapDrive, nameOf, type QemuDeps, runQemu } from "./qemu-img-io.ts";
+import { type Drive, mapDrive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
 
 /**
  * A copy is compared with its source before a command succeeds. `qemu-img compare` asks a volume
@@ -47,7 +47,7 @@ export async function copyChecked(
   copy: { drive: Drive; args: readonly string[]; flush?(): Promise<void> },
 ): Promise<void> {
   deps.progress?.(0);
-  await runQemu(deps, "qemu-img convert", ["-p", nameOf(source), ...copy.args], (line) => {
+  await runQemu(deps, "qemu-img convert", { drive: source, args: ["-p", ...copy.args] }, (line) => {
     const percent = /[\d.]+(?=\/100%)/.exec(line)?.[0];
     if (percent !== undefined) deps.progress?.(Number(percent) / 200);
   });

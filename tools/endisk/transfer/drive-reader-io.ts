@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getSystemErrorMessage } from "node:util";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { type Drive, nameOf, type QemuDeps, runQemu } from "./qemu-img-io.ts";
+import { type Drive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
 
 /**
  * `qemu-img` writes only to files. For the bytes themselves, END lets `qemu-nbd` serve the drive at
@@ -29,7 +29,8 @@ export interface DriveReader extends AsyncDisposable {
 export async function openDrive(deps: QemuDeps, drive: Drive): Promise<DriveReader> {
   const folder = mkdtempSync(join(tmpdir(), "endisk-"));
   const path = join(folder, "nbd");
-  const ended = runQemu(deps, "qemu-nbd", ["--read-only", "--socket", path, nameOf(drive)]);
+  const args = ["--read-only", "--socket", path];
+  const ended = runQemu(deps, "qemu-nbd", { drive, args, socketFolder: folder });
   const socket = await connectTo(path, ended).finally(() => rmSync(folder, { recursive: true }));
   const parts = socket[Symbol.asyncIterator]();
   let rest = Buffer.alloc(0);

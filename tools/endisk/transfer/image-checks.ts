@@ -1,4 +1,4 @@
-import { dirname, extname } from "node:path";
+import { extname } from "node:path";
 import { z } from "zod";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { volumeBytesMax } from "../../../brick/sizes.ts";
@@ -89,29 +89,22 @@ export const imageInfo = z.object({
 });
 export type ImageInfo = z.infer<typeof imageInfo>;
 
-/**
- * Why the image at the absolute `path` cannot be imported, or null. `isPlainFile` says whether a
- * path is a regular file, and not a link, a device or another user's.
- */
-export function imageFault(
-  path: string,
-  info: ImageInfo,
-  isPlainFile: (path: string) => boolean,
-): string | null {
-  const flatten = "if you trust it, make one file of it with `qemu-img convert`, and import that";
+const flatten = "if you trust it, make one file of it with `qemu-img convert`, and import that";
+
+export function foreignExtentText(path: string): string {
+  return `its extent ${JSON.stringify(path)} is not a .vmdk file beside it, or is another user's; ${flatten}`;
+}
+
+/** Why an image cannot be imported, or null. `ownPaths` are the files that it may consist of. */
+export function imageFault(info: ImageInfo, ownPaths: readonly string[]): string | null {
   const { "data-file": dataFile, extents = [] } = info["format-specific"]?.data ?? {};
   const backingFile = info["backing-filename"];
   if (backingFile !== undefined) {
     return `it has the backing file ${JSON.stringify(backingFile)}; ${flatten}`;
   }
   if (dataFile !== undefined) return `its data are in ${JSON.stringify(dataFile)}; ${flatten}`;
-  // VMware keeps a disk as a small descriptor with its extents beside it.
-  const isBeside = (extent: string) =>
-    dirname(extent) === dirname(path) && formatOfName(extent) === "vmdk" && isPlainFile(extent);
-  const foreign = extents.find(({ filename }) => filename !== path && !isBeside(filename));
-  if (foreign !== undefined) {
-    return `its extent ${JSON.stringify(foreign.filename)} is not a .vmdk file beside it, or is another user's; ${flatten}`;
-  }
+  const foreign = extents.find(({ filename }) => !ownPaths.includes(filename));
+  if (foreign !== undefined) return foreignExtentText(foreign.filename);
   if (info.encrypted) return "it is encrypted; decrypt it with `qemu-img convert`, and import that";
   const sizeBytes = info["virtual-size"];
   // Mapping even an empty disk of 1 EiB would take hours.

@@ -4,9 +4,10 @@ import { createInterface } from "node:readline";
 import { shortageInText } from "../../../brick/platform/shortages.ts";
 import { printable } from "../../../brick/printable.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { runProgram } from "../../linux/run-program-io.ts";
+import { type ProgramOptions, runProgram } from "../../linux/run-program-io.ts";
 import { driverOf, type ImageFormat } from "./image-checks.ts";
 import { namelessFile } from "./local-disk-io.ts";
+import { confined, type Sandbox } from "./sandbox-io.ts";
 
 /** `qemu-img` reads and writes the image formats for END, and speaks iSCSI. */
 
@@ -14,7 +15,10 @@ const errorCharactersMax = 4096;
 const reasonLinesMax = 3;
 
 /** A disk as QEMU's block layer describes it: a driver and its options. */
-export type Drive = Readonly<Record<string, unknown>>;
+export interface Drive extends Readonly<Record<string, unknown>> {
+  /** An image that END has not made is opened only in here. */
+  readonly sandbox?: Sandbox;
+}
 
 export interface QemuDeps {
   readonly signal?: AbortSignal;
@@ -61,14 +65,20 @@ export function volumeDrive({
 }
 
 /** The drive as an argument of `qemu-img`. */
-export function nameOf(drive: Drive): string {
-  return `json:${JSON.stringify(drive)}`;
+export function nameOf({ sandbox: _, ...options }: Drive): string {
+  return `json:${JSON.stringify(options)}`;
+}
+
+/** Runs `qemu-img` for its exit code and output. */
+export async function askQemuImg(sandbox: Sandbox, args: string[], options?: ProgramOptions) {
+  using start = confined(sandbox, ["qemu-img", ...args]);
+  return await runProgram("setpriv", start.args, { ...options, files: start.files });
 }
 
 /** Visits all extents in order, and returns how many bytes may be other than zeros. */
 export async function mapDrive(deps: QemuDeps, drive: Drive, visit?: (extent: Extent) => void) {
   let dataBytes = 0;
-  await runQemu(deps, "qemu-img map", ["--output=json", nameOf(drive)], (line) => {
+  await runQemu(deps, "qemu-img map", { drive, args: ["--output=json"] }, (line) => {
     for (const text of line.match(/\{.*?\}/g) ?? []) {
       const extent: Extent = JSON.parse(text);
       if (!extent.zero) dataBytes += extent.length;
@@ -89,23 +99,24 @@ export function reasonIn(stderr: string): string {
 }
 
 /**
- * Runs a program of QEMU, and settles only when it has ended. Rejects with the signal's reason, or
- * with a CommandError.
+ * Runs a program of QEMU on a drive, which precedes `args`, and settles only when it has ended.
+ * Rejects with the signal's reason, or with a CommandError.
  */
 export async function runQemu(
   { signal, secret = "-" }: QemuDeps,
   command: string,
-  args: readonly string[],
+  { drive, args, socketFolder }: { drive: Drive; args: readonly string[]; socketFolder?: string },
   onLine?: (line: string) => void,
 ): Promise<void> {
   signal?.throwIfAborted();
   // Every user can read a program's arguments, so the secret goes into a file.
   await using secretFile = await namelessFile(tmpdir());
   await secretFile.write(secret);
-  const own = [...command.split(" "), "--object", "secret,id=chap,file=/dev/fd/3", ...args];
-  // The kernel ends qemu-img if this process is killed.
-  const child = spawn("setpriv", ["--pdeathsig", "KILL", ...own], {
-    stdio: ["ignore", "pipe", "pipe", secretFile.fd],
+  const own = [...command.split(" "), "--object", "secret,id=chap,file=/dev/fd/3", nameOf(drive)];
+  const grants = { secretFd: secretFile.fd, socketFolder };
+  using start = confined(drive.sandbox, [...own, ...args], grants);
+  const child = spawn("setpriv", start.args, {
+    stdio: ["ignore", "pipe", "pipe", ...start.files],
     signal,
     killSignal: "SIGKILL",
     // Ctrl-C is to reach this process alone, which then knows why qemu-img has ended.

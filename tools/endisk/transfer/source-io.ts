@@ -1,5 +1,5 @@
 import fs from "node:fs";
-import { extname } from "node:path";
+import { dirname, extname, join } from "node:path";
 import {
   cutDataText,
   type DiskLayout,
@@ -12,12 +12,13 @@ import {
   tracePath,
 } from "../../../brick/platform/linux/foreign-names-io.ts";
 import { sectorBytes } from "../../../brick/sizes.ts";
-import { runProgram } from "../../linux/run-program-io.ts";
+import { namesAt } from "../../linux/optional-files-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { download, shownUrl, stagingFor } from "./download-io.ts";
 import { openDrive } from "./drive-reader-io.ts";
 import {
   disguiseFault,
+  foreignExtentText,
   formatOfDriver,
   formatOfName,
   type ImageFormat,
@@ -28,10 +29,11 @@ import {
   kindOfFile,
 } from "./image-checks.ts";
 import { headerFault } from "./image-headers.ts";
-import { heldPath, type LocalDisk, namelessFile, openUnused } from "./local-disk-io.ts";
+import { type LocalDisk, namelessFile, openUnused } from "./local-disk-io.ts";
 import { missingQcow2End } from "./qcow2-end.ts";
-import { type Drive, imageDrive, mapDrive, nameOf, reasonIn } from "./qemu-img-io.ts";
+import { askQemuImg, type Drive, imageDrive, mapDrive, nameOf, reasonIn } from "./qemu-img-io.ts";
 import { readAt } from "./raw-target-io.ts";
+import { passedImagePath, type Sandbox, sandboxFor } from "./sandbox-io.ts";
 import type { TransferDeps } from "./transfer-io.ts";
 import { vmdkTablesEnd } from "./vmdk.ts";
 
@@ -83,8 +85,10 @@ export async function openSource(
   held: AsyncDisposableStack,
 ): Promise<Source> {
   const { named, ...main } = await openFile(deps, request, held);
-  const { format, info } = await identify(request, main, named);
-  const drive = imageDrive(main.path, format);
+  const paths = [main.path, ...((named ?? "vmdk") === "vmdk" ? extentsBeside(main.path) : [])];
+  const sandbox = await sandboxFor({ imageFd: main.file.fd, paths }, deps.note);
+  const { format, info } = await identify(request, { ...main, sandbox }, named);
+  const drive = { ...imageDrive(main.path, format), sandbox };
   const sizeBytes = info["virtual-size"];
   const { dataBytes, shortFile } = await mapFiles(deps, { drive, info, main }, held);
   const judge = (cut: string | null) => {
@@ -96,7 +100,7 @@ export async function openSource(
   if (shortFile !== null) deps.note(`${shortFile}: the volume lacks those data`);
   else {
     const check = ["check", "-q", nameOf(drive)];
-    const { exit, stderr } = await runProgram("qemu-img", check, { timeoutMs: checkMsMax });
+    const { exit, stderr } = await askQemuImg(sandbox, check, { timeoutMs: checkMsMax });
     if (!soundExits.includes(exit)) {
       // A qcow2 image with lazy refcounts fails the check after any crash of its guest's QEMU.
       const repair = format === "qcow2" ? ", or repair a copy with `qemu-img check -r all`" : "";
@@ -143,7 +147,7 @@ async function openFile(deps: Deps, request: SourceRequest, held: AsyncDisposabl
         `${outer?.path ?? real} is another user's, so root reads no extent beside the image`,
       );
     }
-    if (named === "raw" || !isForeign(uid)) return { ...local, path: heldPath(local.file), named };
+    if (named === "raw" || !isForeign(uid)) return { ...local, path: passedImagePath, named };
     deps.note(
       `user ${uid} could change ${name}, so it is copied to ${stagingFor(request.isSecret).folder} first; \`chown root\` avoids that`,
     );
@@ -151,17 +155,33 @@ async function openFile(deps: Deps, request: SourceRequest, held: AsyncDisposabl
   const staging = stagingFor(request.isSecret);
   const file = held.use(await namelessFile(staging.folder));
   await download(request.file, { ...staging, file }, deps.signal, local?.file);
-  return { file, sizeBytes: (await file.stat()).size, sectorBytes, path: heldPath(file), named };
+  return { file, sizeBytes: (await file.stat()).size, sectorBytes, path: passedImagePath, named };
 }
 
-async function identify(request: SourceRequest, main: Opened, named: ImageFormat | null) {
-  const { file, path, sizeBytes } = main;
+/** VMware keeps a disk as a small descriptor with its extents beside it. */
+function extentsBeside(path: string): string[] {
+  const beside = namesAt(dirname(path)).map((name) => join(dirname(path), name));
+  return beside.filter((at) => {
+    const stats = formatOfName(at) === "vmdk" ? fs.lstatSync(at, { throwIfNoEntry: false }) : null;
+    return stats?.isFile() === true && !isForeign(stats.uid);
+  });
+}
+
+async function identify(
+  request: SourceRequest,
+  main: Opened & { sandbox: Sandbox },
+  named: ImageFormat | null,
+) {
+  const { file, path, sizeBytes, sandbox } = main;
   const read = readAt.bind(null, file);
   const first = await read(0, sectorBytes);
   const last = await read(Math.max(0, sizeBytes - sectorBytes), sectorBytes);
   const describe = async (name: string) => {
-    const found = await runProgram("qemu-img", ["info", "--output=json", name]);
+    const found = await askQemuImg(sandbox, ["info", "--output=json", name]);
     if (found.exit === 0) return imageInfo.parse(JSON.parse(found.stdout));
+    const denied = /.*Could not open '(.*)': Permission denied/.exec(found.stderr)?.[1];
+    if (denied && !sandbox.paths.includes(denied))
+      throw refusal(request, foreignExtentText(denied));
     const likely = named ?? imageFormat.safeParse(kindOfFile(first, last)).data ?? "raw";
     const cause = await headerFault(likely, read, sizeBytes, null);
     throw refusal(request, cause ?? reasonIn(found.stderr));
@@ -173,13 +193,9 @@ async function identify(request: SourceRequest, main: Opened, named: ImageFormat
     throw refusal(request, `its format is ${driver}; ${advice}`);
   }
   const info = await describe(nameOf(imageDrive(path, format)));
-  const isPlainFile = (at: string) => {
-    const stats = fs.lstatSync(at, { throwIfNoEntry: false });
-    return stats?.isFile() === true && !isForeign(stats.uid);
-  };
   const isGuessedRaw = request.format === null && format === "raw";
   const fault =
-    imageFault(path, info, isPlainFile) ??
+    imageFault(info, sandbox.paths) ??
     (await headerFault(format, read, sizeBytes, info)) ??
     (isGuessedRaw ? disguiseFault(first, last) : null);
   if (fault !== null) throw refusal(request, fault);

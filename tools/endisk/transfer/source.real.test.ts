@@ -10,7 +10,10 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { listening } from "../../../control/notify/testing/receivers-io.ts";
 import { run, startTool } from "../../../test/harness/run-tool-io.ts";
+import { copyChecked } from "./checked-copy-io.ts";
 import { driverOf, type ImageFormat, imageFormats } from "./image-checks.ts";
+import { imageDrive, mapDrive } from "./qemu-img-io.ts";
+import { landlockVersion } from "./sandbox-io.ts";
 import { openSource, type SourceRequest } from "./source-io.ts";
 
 const folder = fs.mkdtempSync(join(tmpdir(), "endisk-source-"));
@@ -259,11 +262,50 @@ test("a download for an encrypted volume lies in memory, or is refused", async (
   await using held = new AsyncDisposableStack();
   const deps = { signal: new AbortController().signal, note: () => {} };
   const { drive } = await openSource(deps, { file, format: null, isSecret: true }, held);
-  const { filename } = drive.file as { filename: string };
-  assert.match(fs.readlinkSync(filename), /^\/dev\/shm\/.*deleted/);
+  assert.match(
+    fs.readlinkSync(`/proc/self/fd/${drive.sandbox!.imageFd}`),
+    /^\/dev\/shm\/.*deleted/,
+  );
   t.mock.method(process, "availableMemory", () => MiB);
   await assert.rejects(open(file, { isSecret: true }), /does not fit.*import that file/);
 });
+
+const withLandlock = { skip: landlockVersion() < 1 && "this kernel has no Landlock" };
+
+test(
+  "no program that opens an image reaches a private file or a token",
+  withLandlock,
+  async (t) => {
+    const [bin, secret] = [at("bin"), at("cluster.secret")];
+    fs.mkdirSync(bin);
+    fs.writeFileSync(secret, "mine", { mode: 0o600 });
+    const deeds = [`cat ${secret}`, `echo >>${secret}`, `echo >${at("new")}`, "printenv END_TOKEN"];
+    // Only another user is kept from a file's mode, and root needs CAP_DAC_READ_SEARCH to be one.
+    const canChangeUser = /^CapEff:.*[4-7c-f]$/m.test(fs.readFileSync("/proc/self/status", "utf8"));
+    if (canChangeUser) deeds.push(`chmod 600 ${secret}`);
+    const tries = deeds.map((deed) => `said=$( (${deed}) 2>&1) && could="$could, ${deed}"`);
+    const standIn = `#!/bin/sh
+    ${tries.join("\n")}
+    [ -n "$could" ] && [ "$1" != --version ] && echo "could$could" >&2 && exit 9
+    : <>/dev/null
+    [ "$1" = convert ] || exec /usr/bin/\${0##*/} "$@"`;
+    for (const name of ["qemu-img", "qemu-nbd"])
+      fs.writeFileSync(join(bin, name), standIn, { mode: 0o755 });
+    const path = await image("confined", "vmdk", split);
+    fs.chmodSync(path, 0o600);
+    // A child does not inherit a mock of `process.env`.
+    const { PATH } = process.env;
+    t.after(() => void Object.assign(process.env, { PATH }));
+    Object.assign(process.env, { PATH: `${bin}:${PATH}`, END_TOKEN: "mine" });
+    await assert.rejects(mapDrive({}, imageDrive(path, "vmdk")), {
+      message: `qemu-img map failed: could, ${deeds.join(", ")}`,
+    });
+    await using held = new AsyncDisposableStack();
+    const deps = { signal: new AbortController().signal, note: () => {} };
+    const { drive } = await openSource(deps, { file: path, format: null }, held);
+    await copyChecked({}, drive, { drive, args: [] });
+  },
+);
 
 test("an https URL is fetched through HTTPS_PROXY", async (t) => {
   const asked: unknown[] = [];
