@@ -158,8 +158,10 @@ export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<
   const left = all.filter((backup) => backup !== chosen);
   if (known !== undefined) await admin.submit(goneCommand(state, known, left));
   const newest = newestBackup(admin.state, chosen.uuid, repository.id);
-  if (newest?.count !== undefined && known === undefined && chosen.clusterId === state.clusterId) {
-    await admin.change(countCommand(newest, Math.max(0, newest.count - 1)));
+  // An older backup that becomes the newest takes over the count. A later one has its own.
+  const count = (known && newest && newest.takenMs <= known.takenMs ? known : newest)?.count;
+  if (newest && count !== undefined && chosen.clusterId === state.clusterId) {
+    await admin.change(countCommand(newest, Math.max(0, count - 1)));
   }
   return backupView(repository.name, chosen);
 }

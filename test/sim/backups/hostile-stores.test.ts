@@ -514,6 +514,22 @@ for (const finder of ["verification", "backup"]) {
   });
 }
 
+test("a store cannot drop an older backup unnoticed after the newest was deleted", async () => {
+  const site = await begin(["/srv/0"], undefined, true, { bricks: 1, copies: 1 });
+  const { objects } = site.stores[0]!;
+  for (let count = 0; count < 3; count += 1) {
+    await write(site);
+    assert.ok(await backUp(site));
+  }
+  await site.cluster.run(second);
+  assert.ok(await deleteNewest(site));
+  await upkeep(site, "verify");
+  assert.doesNotMatch(await problemsOf(site), /repository_altered/);
+  objects.delete([...objects.keys()].find((name) => name.startsWith("backups/"))!);
+  await upkeep(site, "verify");
+  assert.match(await problemsOf(site), /1 older backup of volume disk0 is gone/);
+});
+
 test("a restore without its original volume has no fewer copies than that had", async () => {
   const site = await begin(["/srv/0"]);
   const { cluster } = site;
