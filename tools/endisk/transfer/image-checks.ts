@@ -92,7 +92,7 @@ export type ImageInfo = z.infer<typeof imageInfo>;
 const flatten = "if you trust it, make one file of it with `qemu-img convert`, and import that";
 
 export function foreignExtentText(path: string): string {
-  return `its extent ${JSON.stringify(path)} is not a .vmdk file beside it, or is another user's; ${flatten}`;
+  return `its extent ${JSON.stringify(path)} is not a .vmdk file beside it, is unreadable, or is another user's; ${flatten}`;
 }
 
 /** Why an image cannot be imported, or null. `ownPaths` are the files that it may consist of. */

@@ -1,9 +1,11 @@
 import fs from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { cFunction } from "../../../brick/platform/linux/c-function.ts";
 import { printable } from "../../../brick/printable.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
+import { namelessFile } from "./local-disk-io.ts";
 
 /**
  * A crafted image may take over the program that parses it. So Landlock lets that program open only
@@ -53,30 +55,33 @@ const pathOnly = 0o10000000;
 const create = cFunction("long syscall(long call, void *ruleset, size_t bytes, long flags)");
 const add = cFunction("long syscall(long call, long ruleset, long kind, void *rule, long flags)");
 /** Node.js runs no code between fork and exec, and `setpriv` knows Landlock only from 2.40 on. */
-const enter = `syscall(${restrictSelf}, 5, 0) == 0 and exec { $ARGV[0] } @ARGV; die "$ARGV[0]: $!\\n"`;
+const enter = `syscall(${restrictSelf}, 5, 0) or exec { $ARGV[0] } @ARGV; die "$ARGV[0]: $!\\n"`;
 
 /**
- * The tightest sandbox in which QEMU starts and can open the image. A kernel may lack Landlock, a
- * container the capability, and a file server may refuse the spare user. `note` is told of that.
+ * The tightest sandbox in which QEMU starts and can open all its files. A kernel may lack Landlock,
+ * a container the capability, and a file server may refuse the spare user. `note` is told of that.
  */
 export async function sandboxFor(
   image: Pick<Sandbox, "imageFd" | "paths">,
   note: (text: string) => void,
 ): Promise<Sandbox> {
   const isRoot = process.geteuid?.() === 0;
-  const trial = ["sh", "-c", ': <"$0" && exec qemu-img --version', image.paths[0]!];
+  // The folder for the CHAP secret may be on a file server too.
+  await using secretFile = await namelessFile(tmpdir());
+  const script = 'for path; do : <"$path" || exit; done; exec qemu-img --version';
+  const trial = ["sh", "-c", script, "sh", "/dev/fd/3", ...image.paths];
   let fault = "";
   for (const hasLandlock of landlockVersion() > 0 ? [true, false] : [false]) {
     for (const hasSpareUser of isRoot ? [true, false] : [false]) {
       const sandbox = { ...image, hasLandlock, hasSpareUser };
-      using start = confined(sandbox, trial);
+      using start = confined(sandbox, trial, { secretFd: secretFile.fd });
       const { exit, stderr } = await runProgram("setpriv", start.args, start);
       if (exit !== 0) {
         fault = printable(stderr.trim());
         continue;
       }
       if (!hasLandlock) note("qemu-img can read all your files: Landlock cannot confine it here");
-      if (isRoot && !hasSpareUser) note("qemu-img runs as root: no other user can open the image");
+      if (isRoot && !hasSpareUser) note("qemu-img runs as root: no other user can open its files");
       return sandbox;
     }
   }

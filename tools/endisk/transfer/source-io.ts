@@ -163,8 +163,17 @@ function extentsBeside(path: string): string[] {
   const beside = namesAt(dirname(path)).map((name) => join(dirname(path), name));
   return beside.filter((at) => {
     const stats = formatOfName(at) === "vmdk" ? fs.lstatSync(at, { throwIfNoEntry: false }) : null;
-    return stats?.isFile() === true && !isForeign(stats.uid);
+    return stats?.isFile() === true && !isForeign(stats.uid) && isReadable(at);
   });
+}
+
+function isReadable(path: string): boolean {
+  try {
+    fs.accessSync(path, fs.constants.R_OK);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 async function identify(

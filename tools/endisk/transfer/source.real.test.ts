@@ -270,6 +270,8 @@ test("a download for an encrypted volume lies in memory, or is refused", async (
   await assert.rejects(open(file, { isSecret: true }), /does not fit.*import that file/);
 });
 
+/** Root hands QEMU to another user only with CAP_DAC_READ_SEARCH. */
+const canChangeUser = /^CapEff:.*[4-7c-f]$/m.test(fs.readFileSync("/proc/self/status", "utf8"));
 const withLandlock = { skip: landlockVersion() < 1 && "this kernel has no Landlock" };
 
 test(
@@ -280,8 +282,7 @@ test(
     fs.mkdirSync(bin);
     fs.writeFileSync(secret, "mine", { mode: 0o600 });
     const deeds = [`cat ${secret}`, `echo >>${secret}`, `echo >${at("new")}`, "printenv END_TOKEN"];
-    // Only another user is kept from a file's mode, and root needs CAP_DAC_READ_SEARCH to be one.
-    const canChangeUser = /^CapEff:.*[4-7c-f]$/m.test(fs.readFileSync("/proc/self/status", "utf8"));
+    // Only another user is kept from a file's mode.
     if (canChangeUser) deeds.push(`chmod 600 ${secret}`);
     const tries = deeds.map((deed) => `said=$( (${deed}) 2>&1) && could="$could, ${deed}"`);
     const standIn = `#!/bin/sh
@@ -306,6 +307,29 @@ test(
     await copyChecked({}, drive, { drive, args: [] });
   },
 );
+
+test("root keeps QEMU if a file server refuses others an extent or TMPDIR", async (t) => {
+  if (!canChangeUser) return t.skip("only root can change the user");
+  const [bin, path] = [at("server"), await image("served", "vmdk", flat)];
+  fs.mkdirSync(bin);
+  fs.chmodSync(folder, 0o755);
+  const { PATH } = process.env;
+  t.after(() => void Object.assign(process.env, { PATH }));
+  process.env.PATH = `${bin}:${PATH}`;
+  const notesWith = async (extentMode: number, secretMode: string) => {
+    // A file server goes by the modes, whatever capabilities its client has.
+    const standIn = `#!/bin/bash
+    [ -f /dev/fd/3 ] && chmod ${secretMode} /dev/fd/3
+    exec /usr/bin/setpriv "\${@/#--ambient-caps=+/--ambient-caps=-}"`;
+    fs.writeFileSync(join(bin, "setpriv"), standIn, { mode: 0o755 });
+    for (const name of fs.globSync(at("*.vmdk"))) fs.chmodSync(name, 0o644);
+    fs.chmodSync(at("served-flat.vmdk"), extentMode);
+    return (await open(path)).notes.join();
+  };
+  assert.doesNotMatch(await notesWith(0o644, "644"), /runs as root/);
+  assert.match(await notesWith(0o600, "644"), /runs as root/);
+  assert.match(await notesWith(0o644, "600"), /runs as root/);
+});
 
 test("an https URL is fetched through HTTPS_PROXY", async (t) => {
   const asked: unknown[] = [];
