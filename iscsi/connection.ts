@@ -79,7 +79,7 @@ export function openConnection(
 
 /** Handles bytes that were not received into the connection's own buffer. */
 export function receiveChunk(connection: Connection, chunk: Buffer): void {
-  for (let at = 0; at < chunk.length && connection.closing === null; ) {
+  for (let at = 0; at < chunk.length && connection.closing === null;) {
     const count = chunk.copy(connection.stream.receiveBuffer(), 0, at);
     at += count;
     receiveBytes(connection, count);

@@ -58,7 +58,7 @@ class Client {
     this.socket = net.connect({ host: host!, port: Number(port), localAddress });
     this.socket.on("error", () => {});
     this.closed = new Promise((resolve) => this.socket.once("close", () => resolve()));
-    this.socket.on("data", (chunk) => {
+    this.socket.on("data", (chunk: Buffer) => {
       this.#stream.push(chunk);
       for (let event = this.#stream.next(); event?.ok; event = this.#stream.next()) {
         this.#pdus.push(event.pdu);

@@ -384,3 +384,11 @@ function codeLines(text: string): [string, number][] {
     .map((line, index): [string, number] => [line, index + 1])
     .filter(([line]) => !/^\s*(?:\/\/|\/?\*)/.test(line));
 }
+
+test("property tests are awaited, so that a counterexample fails the test that found it", () => {
+  const wrong = sources.filter(({ text }) => /(?<!await )\bfc\.assert\(/.test(text));
+  assert.deepEqual(
+    wrong.map(({ path }) => path),
+    [],
+  );
+});

@@ -100,7 +100,7 @@ function sendingSeveral(files: readonly SourceFile[]): string[] {
     const isSender = (name: string) => senders.has(`${fileOf(name)} ${name}`);
     return Math.max(0, ...childrenOf(node).map((child) => changesIn(child, isSender)));
   };
-  for (let known = -1; known < senders.size; ) {
+  for (let known = -1; known < senders.size;) {
     known = senders.size;
     for (const one of functions) if (countOf(one) > 0) senders.add(one.name);
   }

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       # The tests boot machines on loop devices and overlays, which cannot lie on Docker's overlay.
       options: --init --privileged --cgroupns host --volume /dev:/dev --volume /tmp
       env:

@@ -35,7 +35,7 @@ jobs:
     timeout-minutes: 60
     # The tiers use Debian's packages, and the kernel tier boots Debian's cloud kernel.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       # Tests kill supervisors, so an init process must reap the orphans.
       # Docker's default seccomp profile forbids io_uring.
       options: --init --security-opt seccomp=unconfined

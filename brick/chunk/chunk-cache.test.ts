@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KiB, MiB } from "../sizes.ts";
 import { blocksPart, ChunkCache, outboardPart } from "./chunk-cache.ts";
 
@@ -14,13 +14,13 @@ function keyOf(number: number): Buffer {
 /** Keys whose hashes collide. */
 const crowdedKeyOf = (number: number) => keyOf(number).fill(number % 3, 0, 4);
 
-test("the chunk cache stays within its limit and returns the bytes that were put", () => {
+test("the chunk cache stays within its limit and returns the bytes that were put", async () => {
   const step = fc.record({
     put: fc.boolean(),
     number: fc.nat(250),
     lengthBytes: fc.integer({ min: 1, max: 64 * KiB }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 600, size: "max" }), fc.nat(MiB), (steps, bytesMax) => {
       const cache = new ChunkCache(bytesMax);
       const model = new Map<number, Buffer>();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { getResults } from "../store/chunk-service.ts";
 import {
   decodeChunkGet,
@@ -74,7 +74,7 @@ test("a chunkGet reply omits the chunks that exceed its size limit", () => {
   assert.deepEqual(statuses, [getStatus.found, getStatus.found, getStatus.omitted]);
 });
 
-test("truncated or corrupted messages never make a decoder throw", () => {
+test("truncated or corrupted messages never make a decoder throw", async () => {
   const valid = fc.constantFrom(
     encodeChunkGet(keys),
     encodeChunkHas(keys),
@@ -95,7 +95,7 @@ test("truncated or corrupted messages never make a decoder throw", () => {
     decodeChunkHas,
     decodeChunkHasReply,
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(valid, fc.nat(80), fc.nat(255), fc.nat(700), (parts, at, value, length) => {
       const body = Buffer.from(Buffer.concat(parts).subarray(0, length));
       if (at < body.length) body[at] = value;

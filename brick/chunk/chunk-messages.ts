@@ -150,8 +150,7 @@ function decodeKeys(body: Buffer, count: number): Buffer[] | null {
 }
 
 export type GetResult =
-  | { status: typeof getStatus.found; bytes: Buffer }
-  | { status: Exclude<GetStatus, 0> };
+  { status: typeof getStatus.found; bytes: Buffer } | { status: Exclude<GetStatus, 0> };
 
 export function encodeChunkGetReply(results: readonly GetResult[]): Buffer[] {
   assert(results.length >= 1 && results.length <= getKeysMax);
@@ -180,7 +179,7 @@ export function decodeChunkGetReply(parts: readonly Buffer[]): GetResult[] | nul
   if (count === 0 || count > getKeysMax || body.length < headerBytes) return null;
   const cursor = new PartsCursor(parts, headerBytes);
   const results: GetResult[] = [];
-  for (let entry = keysHeaderBytes; entry < keysHeaderBytes + count * getEntryBytes; ) {
+  for (let entry = keysHeaderBytes; entry < keysHeaderBytes + count * getEntryBytes;) {
     const status = body[entry]!;
     const lengthBytes = body.readUInt32BE(entry + 4);
     entry += getEntryBytes;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeRecoveryPoints,
   encodeRecoveryPoints,
@@ -9,7 +9,7 @@ import {
 
 const wallS = 1_798_113_600;
 
-test("recovery points survive encoding and decoding, even if the wall clock jumps", () => {
+test("recovery points survive encoding and decoding, even if the wall clock jumps", async () => {
   const step = fc.record({
     generations: fc.nat(2 ** 20),
     passedS: fc.nat(10 ** 7),
@@ -24,7 +24,7 @@ test("recovery points survive encoding and decoding, even if the wall clock jump
     });
     assert.deepEqual(decodeRecoveryPoints(encodeRecoveryPoints(recoveryPoints)), recoveryPoints);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test("an encoded recovery point takes only three or four characters", () => {

@@ -51,8 +51,7 @@ export interface KeyServiceDeps {
 }
 
 export type NewKey =
-  | { readonly ok: true; readonly domain: number }
-  | { readonly ok: false; readonly reason: string };
+  { readonly ok: true; readonly domain: number } | { readonly ok: false; readonly reason: string };
 
 const retryMs = 100;
 /** Pause before the next try to fetch a missing key or to destroy a retired one. */

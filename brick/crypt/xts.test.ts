@@ -33,7 +33,7 @@ function referenceUnit(key: Buffer, tweak: Buffer, unit: Buffer): Uint8Array {
 function reference(key: Buffer, firstSector: number, data: Buffer): Buffer {
   const parts: Uint8Array[] = [];
   const endSector = firstSector + data.length / sectorBytes;
-  for (let at = firstSector; at < endSector; ) {
+  for (let at = firstSector; at < endSector;) {
     const whole = at % unitSectors === 0 && at + unitSectors <= endSector;
     const count = whole ? unitSectors : 1;
     const tweak = Buffer.alloc(16);

@@ -66,7 +66,7 @@ function apply(cipher: UnitCipher, firstSector: number, from: Buffer, into: Buff
   assert(from.length % sectorBytes === 0 && Number.isSafeInteger(firstSector));
   const endSector = firstSector + from.length / sectorBytes;
   const [source, target] = [from.buffer, into.buffer];
-  for (let sector = firstSector; sector < endSector; ) {
+  for (let sector = firstSector; sector < endSector;) {
     const at = (sector - firstSector) * sectorBytes;
     const unitBytes = sectorsOfUnit(sector, endSector) * sectorBytes;
     tweak.writeUInt32LE(sector % 2 ** 32, 0);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeBatch, encodeBatch } from "./batch.ts";
 import {
   batchHeaderBytes,
@@ -86,8 +86,8 @@ function recordOf(body: Uint8Array) {
 
 const bodies = fc.array(fc.uint8Array({ maxLength: 3000 }), { minLength: 1, maxLength: 8 });
 
-test("an encoded log batch is padded to whole 4 KiB pages, and its records decode", () => {
-  fc.assert(
+test("an encoded log batch is padded to whole 4 KiB pages, and its records decode", async () => {
+  await fc.assert(
     fc.property(bodies, (list) => {
       const batch = encodeBatch(location, list.map(recordOf), salt);
       const bytes = Buffer.concat(batch.buffers);
@@ -106,8 +106,8 @@ test("an encoded log batch is padded to whole 4 KiB pages, and its records decod
   );
 });
 
-test("a flipped bit in a batch is detected, and damages at most one record", () => {
-  fc.assert(
+test("a flipped bit in a batch is detected, and damages at most one record", async () => {
+  await fc.assert(
     fc.property(bodies, fc.nat(), fc.nat(7), (list, where, bit) => {
       const batch = encodeBatch(location, list.map(recordOf), salt);
       const bytes = Buffer.concat(batch.buffers);

@@ -47,7 +47,7 @@ export function isTorn(
   const wholeCount = records.filter(({ bodyWhole }) => bodyWhole).length;
   if (wholeCount === header.recordCount - 1 && isOneBitOff(bad)) return false;
   if (header.epoch > 1 && bad.toBytes > batchAlignBytes) return true;
-  for (let at = bad.fromBytes - (bad.fromBytes % sectorBytes); at < bad.toBytes; ) {
+  for (let at = bad.fromBytes - (bad.fromBytes % sectorBytes); at < bad.toBytes;) {
     if (isZero(bytes.subarray(at, (at += sectorBytes)))) return true;
   }
   return false;

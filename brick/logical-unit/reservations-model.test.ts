@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { conflicts, isHolder } from "./conflicts.ts";
 import { registrationOf } from "./registrations.ts";
 import { key, nexusOf, TestUnit, testPorts } from "./testing/test-unit.ts";
@@ -153,8 +153,8 @@ const reserveOut = fc.record<ReserveOut>({
 /** Most steps use the right key, because few would succeed otherwise. */
 const step = fc.tuple(reserveOut, fc.integer({ min: 0, max: 4 }).map(Boolean));
 
-test("reservations and unit attentions match a reference model for random commands", () => {
-  fc.assert(
+test("reservations and unit attentions match a reference model for random commands", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const unit = new TestUnit();
       const model = new Model();

@@ -12,7 +12,7 @@ export class PartsCursor {
   /** Consumes the next bytes and returns them as slices. Null if not enough bytes are left. */
   take(lengthBytes: number): Buffer[] | null {
     const taken: Buffer[] = [];
-    for (let missing = lengthBytes; missing > 0; ) {
+    for (let missing = lengthBytes; missing > 0;) {
       const part = this.#parts[this.#index];
       if (part === undefined) return null;
       const end = Math.min(part.length, this.#at + missing);
@@ -68,7 +68,7 @@ export function firstDifference(
 ): number | null {
   let compared = 0;
   for (const buffer of buffers) {
-    for (let at = 0; at < buffer.length; ) {
+    for (let at = 0; at < buffer.length;) {
       const start = (from + compared) % data.length;
       const length = Math.min(buffer.length - at, data.length - start);
       if (buffer.compare(data, start, start + length, at, at + length) !== 0) {

@@ -99,7 +99,7 @@ export async function resync(
 async function* partsOf(deps: PartResyncDeps) {
   const { sizeBytes } = deps.snapshot;
   const runCount = Math.ceil(sizeBytes / runBytes);
-  for (let first = 0; first < runCount; ) {
+  for (let first = 0; first < runCount;) {
     deps.stream.session.check();
     const end = await equalRunsEnd(deps, first);
     if (end > first) {

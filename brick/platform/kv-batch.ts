@@ -92,7 +92,7 @@ export function visitPairs(pairs: EncodedBatch, limit: number, visit: PairVisito
   let next: Buffer | null = null;
   for (const piece of pairs) {
     const bytes = asBuffer(piece);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const keyAt = at + headBytes;
       const valueAt = keyAt + bytes.readUInt32LE(at);
       const endAt = valueAt + bytes.readUInt32LE(at + 4) - 1;

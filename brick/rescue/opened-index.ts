@@ -109,7 +109,7 @@ function keysOfTable(prefix: string): KeyRange {
 }
 
 function* pairsIn(kv: Kv, { first, end }: KeyRange): IterableIterator<[Buffer, Buffer]> {
-  for (let from = first; ; ) {
+  for (let from = first; ;) {
     const pairs = kv.range(from, end, pagePairs);
     yield* pairs;
     if (pairs.length < pagePairs) return;

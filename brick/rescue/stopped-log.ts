@@ -175,7 +175,7 @@ export class StoppedLog {
     const recordBytesMax = recordBytesInBatch(recordBodyBytesMax);
     for (const segment of this.segments) {
       const reader = this.#readerOf(segment);
-      for (let at = 0; at < segment.sizeBytes; ) {
+      for (let at = 0; at < segment.sizeBytes;) {
         const bytes = await reader.read(at, searchBytes);
         const isLast = at + bytes.length >= segment.sizeBytes;
         // A record that begins after this offset may extend past the bytes that were read.

@@ -50,7 +50,7 @@ class Middle {
     this.#sockets.add(source);
     source.on("error", () => {});
     source.on("close", () => target.destroy());
-    source.on("data", (bytes) => {
+    source.on("data", (bytes: Buffer) => {
       if (from === "dialer" && at < 64 * KiB) this.recorded = Buffer.concat([this.recorded, bytes]);
       const passed = this.pass({ from, at, bytes });
       at += bytes.length;
@@ -229,7 +229,7 @@ test("an impostor with a TLS certificate but without the secret is refused", asy
   const identity = { self: 2, clusterId: "cluster", secret: Buffer.alloc(32, "x"), encrypt: true };
   const impostor = net.createServer((socket) => {
     socket.on("error", () => {});
-    socket.once("data", (hello) => {
+    socket.once("data", (hello: Buffer) => {
       const handshake = new Handshake(identity, randomBytes(nonceBytes), null);
       socket.write(handshake.receive(hello).record!);
       const options = { isServer: true, secureContext: createSecureContext(certificate) };

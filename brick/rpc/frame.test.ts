@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { crc32 } from "../crc32.ts";
 import { giveBack, lentBytesMin } from "../memory/lent-memory.ts";
 import type { Message } from "../platform/platform.ts";
@@ -55,7 +55,7 @@ test("a frame header encodes to the documented bytes", () => {
   );
 });
 
-test("frames are reassembled however the byte stream is split", () => {
+test("frames are reassembled however the byte stream is split", async () => {
   const message = fc.record({
     type: fc.integer({ min: 1, max: 0xffff }),
     request: fc.nat(0xffffffff),
@@ -66,7 +66,7 @@ test("frames are reassembled however the byte stream is split", () => {
   const pieces = fc.array(fc.oneof(fc.integer({ min: 1, max: 60 }), fc.nat(60_000)), {
     minLength: 1,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 12 }), pieces, (facts, sizes) => {
       const messages = facts.map(({ bodyBytes, ...rest }, at) => ({
         ...rest,

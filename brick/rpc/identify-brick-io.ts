@@ -40,7 +40,7 @@ export function identifyBrick(identity: HandshakeIdentity, address: string): Pro
     clearTimeout(deadline);
     nothing("it hangs up");
   });
-  socket.on("data", (bytes) => {
+  socket.on("data", (bytes: Buffer) => {
     received = Buffer.concat([received, bytes]);
     if (received.length < handshakeRecordBytes) return;
     const next = handshake.receive(received.subarray(0, handshakeRecordBytes));

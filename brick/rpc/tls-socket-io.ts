@@ -27,7 +27,7 @@ function sharedKeyContext(): tls.SecureContext {
 declare module "node:tls" {
   /** Internals that Node's type declarations omit. */
   interface TLSSocket {
-    readonly _tlsOptions: TlsOptions;
+    readonly _tlsOptions: SharedKeyOptions;
     _wrapHandle(wrap: null, handle: object | undefined, isWriting: boolean): object;
     /** Begins the handshake. */
     _start(): void;
@@ -36,7 +36,7 @@ declare module "node:tls" {
   }
 }
 
-interface TlsOptions extends tls.TLSSocketOptions {
+interface SharedKeyOptions extends tls.TLSSocketOptions {
   readonly pskCallback: () => Buffer | { psk: Buffer; identity: string };
   readonly handle: object;
   readonly onread: OnRead;
@@ -70,7 +70,7 @@ type Chunks = Parameters<NonNullable<net.Socket["_writev"]>>[0];
  */
 export class SharedKeySocket extends tls.TLSSocket {
   constructor(connected: net.Socket, { key, isServer, onread, proven }: TlsStart) {
-    const options: TlsOptions = {
+    const options: SharedKeyOptions = {
       secureContext: sharedKeyContext(),
       isServer,
       pskCallback: isServer ? () => key : () => ({ psk: key, identity: "END" }),

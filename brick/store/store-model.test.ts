@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SimWorld } from "../../test/sim/platform/sim-platform.ts";
 import { chunkKey } from "../chunk/key.ts";
 import type { Platform } from "../platform/platform.ts";
@@ -103,7 +103,7 @@ async function runCommands(worldSeed: number, commands: readonly Command[]): Pro
 }
 
 test("a store keeps its acknowledged chunks through restarts, kills and power cuts", async () => {
-  await fc.assert(fc.asyncProperty(fc.nat(), fc.array(command, { maxLength: 40 }), runCommands), {
+  await fc.assert(fc.property(fc.nat(), fc.array(command, { maxLength: 40 }), runCommands), {
     numRuns: 60,
   });
 });

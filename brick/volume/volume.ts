@@ -240,8 +240,7 @@ export interface AllocationRun {
 }
 
 export type VolumeAllocation =
-  | { ok: true; runs: readonly AllocationRun[] }
-  | { ok: false; fault: VolumeFault };
+  { ok: true; runs: readonly AllocationRun[] } | { ok: false; fault: VolumeFault };
 
 /** The volumes and portals that a portal currently offers to initiators. */
 export interface VolumeDirectory {

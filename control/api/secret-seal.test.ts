@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { openSecret, sealIvBytes, sealSecret } from "./secret-seal.ts";
 
 const cluster = Buffer.alloc(32, 7);
@@ -8,9 +8,9 @@ const owner = { initiator: "iqn.2026-11.example:host", prover: "initiator", user
 const iv = Buffer.alloc(sealIvBytes, 1);
 const secret = Buffer.from("sixteen-byte-key");
 
-test("an encrypted secret decrypts to the original, and does not contain it in clear", () => {
+test("an encrypted secret decrypts to the original, and does not contain it in clear", async () => {
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 128 });
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (given) => {
       const sealed = sealSecret(cluster, owner, Buffer.from(given), iv);
       assert.deepEqual(openSecret(cluster, owner, sealed), Buffer.from(given));

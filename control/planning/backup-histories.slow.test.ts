@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { emptyModel, event, happen, writeAll } from "./testing/planner-model.ts";
 import { makeStable, membersOf, offer, rest, span } from "./testing/replica-balance.ts";
 
@@ -24,8 +24,8 @@ const history = fc.record({
   copies: fc.constantFrom(2, 2, 2, 3),
 });
 
-test("replica balancing converges after random events, and a reboot then moves nothing", () => {
-  fc.assert(
+test("replica balancing converges after random events, and a reboot then moves nothing", async () => {
+  await fc.assert(
     fc.property(history, ({ bricks, more, domains, sizes, before, gateways, after, copies }) => {
       const cluster = emptyModel(bricks, volumeCount * span, span);
       const serve = () => {

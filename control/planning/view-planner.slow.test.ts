@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isReachable, replicasOf } from "../../brick/cluster/cluster-state.ts";
 import { uuid } from "../state/testing/test-cluster.ts";
 import {
@@ -146,7 +146,7 @@ test("a view is under-replicated only if the cluster state shows too few bricks 
   }
 });
 
-test("a shard falls back to one machine only if the cluster state shows no other one up", () => {
+test("a shard falls back to one machine only if the cluster state shows no other one up", async () => {
   const heardSets = fc.array(fc.subarray([1, 2, 3, 4, 5]), { minLength: 1, maxLength: 8 });
   const layouts = fc.constantFrom("aab", "aabb", "abbc", "aaabb", "aabbc");
   const events = fc.array(event, { minLength: 10, maxLength: 120, size: "max" });
@@ -183,7 +183,7 @@ test("a shard falls back to one machine only if the cluster state shows no other
       }
     }
   };
-  fc.assert(fc.property(layouts, events, heardSets, staysApart), { numRuns: 300 });
+  await fc.assert(fc.property(layouts, events, heardSets, staysApart), { numRuns: 300 });
 });
 
 test("a recovered shard gets a new replica at once, even if its old ones are unreachable", () => {
@@ -304,8 +304,8 @@ test("with three copies, each shard has three members in distinct failure domain
   }
 });
 
-test("after any faults, no op is lost and every shard ends up fully replicated", () => {
-  fc.assert(
+test("after any faults, no op is lost and every shard ends up fully replicated", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 5 }),
       fc.array(event, { minLength: 10, maxLength: 120 }),

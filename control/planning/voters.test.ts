@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
 import { changeConfiguration } from "../raft/configuration.ts";
 import type { Configuration } from "../raft/raft-types.ts";
@@ -34,7 +34,7 @@ function hasHalf(layout: string, voters: readonly number[]): boolean {
   return [...groups.values()].some(({ length }) => 2 * length >= voters.length);
 }
 
-test("with three or more machines or racks, none ends up with half of the votes", () => {
+test("with three or more machines or racks, none ends up with half of the votes", async () => {
   const layouts = fc.array(fc.constantFrom(..."aaabbcde"), { minLength: 3, maxLength: 9 });
   const rackOfMachine = fc.array(fc.constantFrom(..."xyz"), { minLength: 5, maxLength: 5 });
   const property = fc.property(
@@ -51,7 +51,7 @@ test("with three or more machines or racks, none ends up with half of the votes"
       }
     },
   );
-  fc.assert(property, { numRuns: 150, seed: 44 });
+  await fc.assert(property, { numRuns: 150, seed: 44 });
 });
 
 test("five bricks all vote, unless that would let one machine's loss break the quorum", () => {

@@ -29,8 +29,7 @@ export function quorumValue(
 }
 
 type ChangedConfiguration =
-  | { ok: true; configuration: Configuration }
-  | { ok: false; fault: RejectFault };
+  { ok: true; configuration: Configuration } | { ok: false; fault: RejectFault };
 
 /**
  * The configuration after a change. Only one server changes at a time, so that any majority of the

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodeFrameHeader, frameHeaderBytes } from "../../brick/rpc/frame.ts";
 import { raftLimits } from "./raft-limits.ts";
 import { decodeRecord, encodeRecords, recordsOf } from "./raft-log-format.ts";
@@ -30,12 +30,12 @@ test("a message that is truncated or has trailing bytes is rejected as malformed
   }
 });
 
-test("decoding random or corrupted bytes never throws", () => {
+test("decoding random or corrupted bytes never throws", async () => {
   const mutated = fc.tuple(
     fc.constantFrom(...raftSamples),
     fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { minLength: 1, maxLength: 6 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(mutated, ([message, changes]) => {
       const bytes = Buffer.concat(encodeRaftMessage(message));
       for (const [at, value] of changes) bytes[at % bytes.length] = value;
@@ -43,7 +43,7 @@ test("decoding random or corrupted bytes never throws", () => {
     }),
     { numRuns: 3000 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       decodeRaftMessage(Buffer.from(bytes));
     }),

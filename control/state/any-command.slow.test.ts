@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Command, decodeEnvelope, encodeEnvelope } from "./commands.ts";
 import { applyEntry, type EntryApplied } from "./committed-entry.ts";
 import {
@@ -67,7 +67,7 @@ test("a command with any edge value either fails validation or applies without e
   }
 });
 
-test("random command sequences apply without error, and survive a Raft snapshot", () => {
+test("random command sequences apply without error, and survive a Raft snapshot", async () => {
   const first = begin();
   const asUsual = fc.subarray([...exampleCommands]);
   const anyhow = fc.array(anyCommand, { minLength: 1, maxLength: 20 });
@@ -78,5 +78,5 @@ test("random command sequences apply without error, and survive a Raft snapshot"
     }
     assert.deepEqual(decodeSnapshot(encodeSnapshot(machine)), { ok: true, machine });
   });
-  fc.assert(property, { numRuns: runs });
+  await fc.assert(property, { numRuns: runs });
 });

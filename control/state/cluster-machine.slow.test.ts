@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ownLevels } from "../../brick/rpc/feature-level.ts";
 import { identityMismatch, mismatchCode } from "../membership/membership.ts";
 import { noHealth } from "./bricks/brick-commands.ts";
@@ -377,7 +377,7 @@ test("a volume changes gateway by compare-and-set, only if the old one is gone o
   assert.equal(cluster.ok({ ...after, expectEpoch: 0 }), 5, "epochs are never reused");
 });
 
-test("a command envelope round-trips, and a newer version is told apart from garbage", () => {
+test("a command envelope round-trips, and a newer version is told apart from garbage", async () => {
   const id = { brick: 3, boot: 9, sequence: 7, settled: 5 };
   const envelope: Envelope = { id, timeMs: 12, command: token };
   assert.deepEqual(decodeEnvelope(encodeEnvelope(envelope)), { ok: true, envelope });
@@ -390,7 +390,7 @@ test("a command envelope round-trips, and a newer version is told apart from gar
   assert.equal(fault(`{"version":1,"command":{"type":"brickUp"}}`), "malformed");
   assert.equal(fault(`[]`), "malformed");
   assert.equal(fault(" ".repeat(commandBytesMax + 1)), "malformed");
-  fc.assert(fc.property(fc.uint8Array(), (bytes) => !decodeEnvelope(Buffer.from(bytes)).ok));
+  await fc.assert(fc.property(fc.uint8Array(), (bytes) => !decodeEnvelope(Buffer.from(bytes)).ok));
 });
 
 test("a command submitted twice under one id is applied once", () => {
@@ -423,13 +423,13 @@ test("a command submitted twice under one id is applied once", () => {
   assert.deepEqual(Object.keys(machine.cluster.volumes).sort(), ["v1", "v2", "v3", "v4"]);
 });
 
-test("a Raft snapshot round-trips, and a flipped bit is detected", () => {
+test("a Raft snapshot round-trips, and a flipped bit is detected", async () => {
   const cluster = new TestCluster(3, 2);
   const machine = { ...emptyMachine, cluster: cluster.state };
   const bytes = encodeSnapshot(machine);
   const decoded = decodeSnapshot(bytes);
   assert.deepEqual(decoded, { ok: true, machine: JSON.parse(JSON.stringify(machine)) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(bytes.length - 1), fc.nat(7), (at, bit) => {
       const bad = Buffer.from(bytes);
       bad[at]! ^= 1 << bit;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isSameSecret } from "../../brick/same-secret.ts";
 import { chapResponse, chooseAlgorithm, decodeBinary, encodeBinary } from "./chap.ts";
 
@@ -19,7 +19,7 @@ for (const [algorithm, expected] of [
   });
 }
 
-test("binary values decode from hexadecimal and base64, in upper and lower case", () => {
+test("binary values decode from hexadecimal and base64, in upper and lower case", async () => {
   const bytes = Buffer.from([0xde, 0xad, 0xbe, 0xef]);
   for (const text of ["0xdeadbeef", "0XDEADBEEF", "0xDeAdBeEf", "0b3q2+7w==", "0B3q2+7w=="]) {
     assert.deepEqual(decodeBinary(text), bytes, text);
@@ -27,7 +27,7 @@ test("binary values decode from hexadecimal and base64, in upper and lower case"
   for (const text of ["", "0x", "0b", "deadbeef", "0xabc", "0xzz", "0b3q2+7w", "0b===", "0o17"]) {
     assert.equal(decodeBinary(text), undefined, text);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (given) => {
       const value = Buffer.from(given);
       assert.deepEqual(decodeBinary(encodeBinary(value)), value);

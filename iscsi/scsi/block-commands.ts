@@ -167,7 +167,7 @@ async function compareRange(
   data: Buffer | null,
 ): Promise<ScsiResult> {
   const totalBytes = range.blocks * blockBytes;
-  for (let done = 0; done < totalBytes; ) {
+  for (let done = 0; done < totalBytes;) {
     const lengthBytes = Math.min(stepBytesMax, totalBytes - done);
     const reply = await volume.read(range.lba * blockBytes + done, lengthBytes, task);
     if (!reply.ok) return faultResult(reply.fault);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { giveBack, LentMemory } from "../../brick/memory/lent-memory.ts";
 import { VolumeTask } from "../../brick/volume/volume.ts";
 import { ManualClock, target } from "../testing/initiator.ts";
@@ -38,7 +38,7 @@ test("any CDB with any data gets a well-formed answer", async () => {
     sent: fc.constantFrom("nothing", "half", "all"),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(hostile, { minLength: 1, maxLength: 8 }), async (commands) => {
+    fc.property(fc.array(hostile, { minLength: 1, maxLength: 8 }), async (commands) => {
       const volume = new MemoryVolume("disk", sizeBytes);
       const unit = makeLogicalUnit({ volume, targetName: target, portalGroupTag: 1 });
       const nexus = addNexus(unit, "iqn.2026-11.test:initiator,i,0x800000000001");

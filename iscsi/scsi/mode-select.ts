@@ -79,7 +79,7 @@ function decodeList(unit: LogicalUnit, list: Buffer, descriptors: Descriptors): 
   const condition = descriptorSenseOf(list, descriptors);
   if (condition !== null) return wrong(condition);
   let mode = unit.volume.unit().mode;
-  for (let at = start; at < list.length; ) {
+  for (let at = start; at < list.length;) {
     const hasSubpage = (list[at]! & 0x40) !== 0;
     const bodyStart = at + (hasSubpage ? 4 : 2);
     if (bodyStart > list.length) return wrong(sense.parameterListLength);

@@ -20,7 +20,7 @@ test("MODE SENSE returns the pages and subpages that were asked for", async () =
   };
   const codes = (data: Buffer): string[] => {
     const found: string[] = [];
-    for (let at = 8; at < data.length; ) {
+    for (let at = 8; at < data.length;) {
       const hasSubpage = (data[at]! & 0x40) !== 0;
       found.push(data.toString("hex", at, at + (hasSubpage ? 2 : 1)));
       at += hasSubpage ? 4 + data.readUInt16BE(at + 2) : 2 + data[at + 1]!;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type CommandOutcome, read10, type TestInitiator, write10 } from "../testing/initiator.ts";
 import {
   attachTwo,
@@ -247,8 +247,8 @@ test("REGISTER AND MOVE gives the reservation to the nexus that it names", async
   expectGood(await second.write(write10(0, 1), Buffer.alloc(512)));
 });
 
-test("TransportIDs survive a round trip, and malformed ones are refused", () => {
-  fc.assert(
+test("TransportIDs survive a round trip, and malformed ones are refused", async () => {
+  await fc.assert(
     fc.property(
       fc.stringMatching(/^iqn\.[a-z0-9.:-]{1,200}$/),
       fc.stringMatching(/^[0-9a-f]{12}$/),

@@ -105,7 +105,7 @@ function decodeInitiatorPorts(unit: LogicalUnit, list: Buffer): string[] | Sense
     return sense.parameterListLength;
   }
   const found: string[] = [];
-  for (let at = start; at < list.length; ) {
+  for (let at = start; at < list.length;) {
     const transport = decodeTransportId(list.subarray(at));
     const port = transport === null ? undefined : findInitiatorPort(unit, transport.id);
     if (transport === null || port === undefined) return invalidFieldInParameters(at);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { firstDifference } from "../../brick/memory/parts.ts";
 import type { VolumeFault } from "../../brick/volume/volume.ts";
 import {
@@ -185,7 +185,7 @@ test("blocks read back correctly after random writes, unmaps and WRITE SAMEs", a
     size: fc.constantFrom(6, 10, 12, 16),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(change, { maxLength: 12 }), async (changes) => {
+    fc.property(fc.array(change, { maxLength: 12 }), async (changes) => {
       const { initiator } = await attach();
       const model = Buffer.alloc((width + 16) * 512);
       for (const { kind, lba, count, byte, size } of changes) {
@@ -302,8 +302,8 @@ test("VERIFY finds the first byte that differs", async () => {
   assert.equal((await initiator.write(blockCdb(0x2e, 8, 4, 0x02), data)).status, 0);
 });
 
-test("a compare finds the first differing byte wherever the buffers are split", () => {
-  fc.assert(
+test("a compare finds the first differing byte wherever the buffers are split", async () => {
+  await fc.assert(
     fc.property(
       fc.uint8Array({ minLength: 1, maxLength: 32 }),
       fc.nat(1000),

@@ -22,8 +22,7 @@ export function encodeTransportId(initiatorPort: string): Buffer {
 
 /** Identifies one initiator port or, by the iSCSI name alone, any port of an initiator. */
 export type TransportId =
-  | { kind: "port"; initiatorPort: string }
-  | { kind: "device"; name: string };
+  { kind: "port"; initiatorPort: string } | { kind: "device"; name: string };
 
 /** Decodes the TransportID at the start of `bytes`, with its length. Null if malformed. */
 export function decodeTransportId(bytes: Buffer): { id: TransportId; lengthBytes: number } | null {

@@ -129,7 +129,7 @@ export class ResultSender {
     const [whole] = data;
     if (data.length === 1 && whole!.length === lengthBytes) return data;
     const taken: Buffer[] = [];
-    for (let missing = lengthBytes; missing > 0; ) {
+    for (let missing = lengthBytes; missing > 0;) {
       const buffer = data[this.#bufferIndex];
       assert(buffer !== undefined, "a result holds fewer bytes than it says");
       const end = Math.min(this.#bufferOffset + missing, buffer.length);

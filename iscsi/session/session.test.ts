@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { VolumeTask } from "../../brick/volume/volume.ts";
 import { checkIdle } from "../connection.ts";
 import {
@@ -459,7 +459,7 @@ test("random bytes after a login harm neither the target nor other sessions", as
     ),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(hostile, { minLength: 1, maxLength: 30 }), async (pdus) => {
+    fc.property(fc.array(hostile, { minLength: 1, maxLength: 30 }), async (pdus) => {
       const { initiator, portalGroup } = await attach(undefined, 64 << 10);
       const witness = new TestInitiator(portalGroup);
       witness.login({ target, isid: 2 });

@@ -79,7 +79,7 @@ function keepData(task: ScsiTask, slice: Buffer, missingBytes: number): void {
     task.gatherBuffer = null;
     return;
   }
-  for (let at = 0; at < slice.length; ) {
+  for (let at = 0; at < slice.length;) {
     if (
       task.gatherBuffer === null ||
       task.gatherBuffer.length === task.gatherBuffer.buffer.length

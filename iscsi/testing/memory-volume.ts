@@ -276,7 +276,7 @@ function* pieces(
   offsetBytes: number,
   lengthBytes: number,
 ): Generator<{ grain: number; start: number; end: number }> {
-  for (let at = offsetBytes; at < offsetBytes + lengthBytes; ) {
+  for (let at = offsetBytes; at < offsetBytes + lengthBytes;) {
     const grain = Math.floor(at / grainBytes);
     const start = at - grain * grainBytes;
     const end = Math.min(grainBytes, start + offsetBytes + lengthBytes - at);

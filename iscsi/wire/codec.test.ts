@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { giveBack, lentBytesMin } from "../../brick/memory/lent-memory.ts";
 import { crc32c } from "./crc32c.ts";
 import { Outbox } from "./outbox.ts";
@@ -30,8 +30,8 @@ test("CRC32C matches the examples of RFC 3720", () => {
   assert.equal(crc32c(Buffer.from("123456789")), 0xe3069283);
 });
 
-test("CRC32C can be computed in pieces", () => {
-  fc.assert(
+test("CRC32C can be computed in pieces", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 1000 }), fc.nat(1000), (given, cut) => {
       const bytes = Buffer.from(given);
       const whole = crc32c(bytes);
@@ -53,8 +53,8 @@ test("serial number arithmetic wraps around at 2^32", () => {
 const header = fc.uint8Array({ minLength: bhsBytes, maxLength: bhsBytes });
 
 for (const [name, layout] of Object.entries(layouts) as [string, Layout][]) {
-  test(`${name}: decoding reverses encoding`, () => {
-    fc.assert(
+  test(`${name}: decoding reverses encoding`, async () => {
+    await fc.assert(
       fc.property(header, (bytes) => {
         const values = decode(layout, Buffer.from(bytes));
         const again = Buffer.alloc(bhsBytes);
@@ -91,7 +91,7 @@ test("a SCSI command is encoded as RFC 7143 §11.3 specifies", () => {
   assert.equal(bhs.toString("hex"), expected);
 });
 
-test("additional header segments survive a round trip, and wrong lengths are refused", () => {
+test("additional header segments survive a round trip, and wrong lengths are refused", async () => {
   const segment = fc.record(
     {
       type: fc.nat(255),
@@ -99,7 +99,7 @@ test("additional header segments survive a round trip, and wrong lengths are ref
     },
     { noNullPrototype: true },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(segment, { maxLength: 4 }), (segments) => {
       assert.deepEqual(decodeAhs(encodeAhs(segments)), segments);
     }),
@@ -157,13 +157,13 @@ function receivedInPlace(stream: PduStream, bytes: Buffer, sizes: readonly numbe
   return found;
 }
 
-test("large data segments are received into their own memory, which can be released", () => {
+test("large data segments are received into their own memory, which can be released", async () => {
   const length = fc.oneof(fc.nat(700), fc.integer({ min: lentBytesMin - 5, max: 200_000 }));
   const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 300 }), fc.nat(150_000)), {
     minLength: 1,
     maxLength: 8,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(length, { maxLength: 8 }),
       sizes,
@@ -194,7 +194,7 @@ test("large data segments are received into their own memory, which can be relea
   );
 });
 
-test("PDUs parse correctly wherever the byte stream is split", () => {
+test("PDUs parse correctly wherever the byte stream is split", async () => {
   const pdus = fc.array(
     fc.record(
       {
@@ -206,7 +206,7 @@ test("PDUs parse correctly wherever the byte stream is split", () => {
     { maxLength: 8 },
   );
   const sizes = fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1, maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(pdus, sizes, fc.boolean(), fc.boolean(), (sent, cuts, headers, datas) => {
       const outbox = new Outbox();
       const stream = new PduStream();

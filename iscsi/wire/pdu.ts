@@ -358,7 +358,7 @@ export interface Ahs {
 /** Decodes the additional header segments. Returns undefined if their lengths are wrong. */
 export function decodeAhs(segments: Buffer): Ahs[] | undefined {
   const found: Ahs[] = [];
-  for (let at = 0; at < segments.length; ) {
+  for (let at = 0; at < segments.length;) {
     if (at + 4 > segments.length) return undefined;
     const length = segments.readUInt16BE(at);
     const end = at + 3 + length;

@@ -15,7 +15,7 @@ export class Wire {
 
   constructor(host: string, port: number) {
     this.#socket = connect({ host, port, noDelay: true });
-    this.#socket.on("data", (bytes) => {
+    this.#socket.on("data", (bytes: Buffer) => {
       this.#cutter.push(bytes, (pdu) => this.#pdus.push(pdu));
       this.#wake();
     });

@@ -53,7 +53,7 @@ export class SocketClient {
     // A reset is expected here, and is followed by "close".
     this.#socket.on("error", () => {});
     this.#socket.on("connect", () => this.#send());
-    this.#socket.on("data", (chunk) => this.#receive(chunk));
+    this.#socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     this.#socket.on("end", () => this.#socket.end());
   }
 

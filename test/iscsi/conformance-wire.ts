@@ -24,7 +24,7 @@ export async function openWire(portal: string): Promise<Wire> {
   const pass = (source: Socket, sink: Socket, from: WirePdu["from"]) => {
     const cutter = new PduCutter();
     sockets.add(source);
-    source.on("data", (bytes) => {
+    source.on("data", (bytes: Buffer) => {
       cutter.push(bytes, ({ header }) => {
         pdus.push({ from, header: Buffer.from(header.subarray(0, headerBytes)) });
       });

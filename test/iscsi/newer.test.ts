@@ -94,7 +94,7 @@ async function portGroups(initiator: ScriptedInitiator, extended: boolean) {
   if (extended) assert.equal(data[4]! & 0x70, 0x10, "FORMAT TYPE");
   const descriptors = data.subarray(extended ? 8 : 4);
   const groups: { group: number; state: number; ports: number[] }[] = [];
-  for (let at = 0; at < descriptors.length; ) {
+  for (let at = 0; at < descriptors.length;) {
     const count = descriptors[at + 7]!;
     const ports = Array.from({ length: count }, (_, index) =>
       descriptors.readUInt16BE(at + 8 + 4 * index + 2),

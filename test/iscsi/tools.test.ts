@@ -116,35 +116,33 @@ test("qemu-io reads what it wrote and discarded", { skip: missing("qemu-io") }, 
   assert.equal(stdout.match(/^(read|wrote|discard) /gm)?.length, commands.length - 1);
 });
 
-test(
-  "iscsi-inq logs in with one-way and mutual CHAP, but not with wrong credentials",
-  { skip: missing("iscsi-inq") },
-  async (context) => {
-    const directory = memoryDirectory([new MemoryVolume("disk", 64 << 20)]);
-    const authority = new TestAuthority(directory);
-    const secret = Buffer.from("sixteen-bytes-ok");
-    const mutual = { user: "the-target", secret: Buffer.from("another-sixteen!") };
-    const account = { user: "alice", secret, algorithms: [8, 7, 6, 5], mutual };
-    authority.proofOfOthers = { method: "chap", account };
-    const options = { listen: "127.0.0.1:0", announce: "127.0.0.1:0", tag: 1, log: () => {} };
-    const portal = await startPortal({ ...options, directory, authority });
-    context.after(() => portal.close());
-    const inquire = (user: string, query = "") => {
-      return run("iscsi-inq", [`iscsi://${user}${portal.address}/${target}/0${query}`], {
-        timeout: limitMs,
-      });
-    };
-    const right = "alice%sixteen-bytes-ok@";
-    const proof = "?target_user=the-target&target_password=another-sixteen!";
-    for (const query of ["", proof]) {
-      const { stdout } = await inquire(right, query);
-      assert.match(stdout, /Peripheral Qualifier:CONNECTED/);
-    }
-    for (const user of ["", "alice%sixteen-bytes-no@", "bob%sixteen-bytes-ok@"]) {
-      await assert.rejects(inquire(user), /Authentication failure/);
-    }
-  },
-);
+test("iscsi-inq logs in with one-way and mutual CHAP, but not with wrong credentials", {
+  skip: missing("iscsi-inq"),
+}, async (context) => {
+  const directory = memoryDirectory([new MemoryVolume("disk", 64 << 20)]);
+  const authority = new TestAuthority(directory);
+  const secret = Buffer.from("sixteen-bytes-ok");
+  const mutual = { user: "the-target", secret: Buffer.from("another-sixteen!") };
+  const account = { user: "alice", secret, algorithms: [8, 7, 6, 5], mutual };
+  authority.proofOfOthers = { method: "chap", account };
+  const options = { listen: "127.0.0.1:0", announce: "127.0.0.1:0", tag: 1, log: () => {} };
+  const portal = await startPortal({ ...options, directory, authority });
+  context.after(() => portal.close());
+  const inquire = (user: string, query = "") => {
+    return run("iscsi-inq", [`iscsi://${user}${portal.address}/${target}/0${query}`], {
+      timeout: limitMs,
+    });
+  };
+  const right = "alice%sixteen-bytes-ok@";
+  const proof = "?target_user=the-target&target_password=another-sixteen!";
+  for (const query of ["", proof]) {
+    const { stdout } = await inquire(right, query);
+    assert.match(stdout, /Peripheral Qualifier:CONNECTED/);
+  }
+  for (const user of ["", "alice%sixteen-bytes-no@", "bob%sixteen-bytes-ok@"]) {
+    await assert.rejects(inquire(user), /Authentication failure/);
+  }
+});
 
 /** The test groups of libiscsi's conformance suite whose commands the target supports. */
 const families = [

@@ -131,7 +131,7 @@ test("three bricks that race, and are killed at every step, form one cluster", a
   let isFormed = false;
   const keep = async (node: number) => {
     let kills = 0;
-    for (; !isFormed && (await start(node, { isInterrupted: true }).ended) === 137; ) kills += 1;
+    for (; !isFormed && (await start(node, { isInterrupted: true }).ended) === 137;) kills += 1;
     assert.ok(isFormed, running.get(node)!.output());
     return kills;
   };

@@ -56,18 +56,16 @@ test("the tarball serves a disk on a bare machine", { timeout: patient.timeoutMs
   await assertServes(a.command(endisk, [...upArguments, "/srv/trial"]));
 });
 
-test(
-  "the npm package serves a disk from inside node_modules",
-  { timeout: patient.timeoutMs },
-  async () => {
-    const project = join(lab.folder, "project");
-    mkdirSync(project);
-    const install = ["install", "--prefer-offline", "--ignore-scripts", "--no-audit"];
-    await outputOf(runProgram, "npm", [...install, "--prefix", project, built("npm")], patient);
-    const endisk = join(project, "node_modules/.bin/endisk");
-    const folders = [`XDG_CACHE_HOME=${project}`, `XDG_STATE_HOME=${project}`];
-    await assertServes(
-      lab.onBridge("env", [...folders, endisk, ...upArguments, join(project, "data")]),
-    );
-  },
-);
+test("the npm package serves a disk from inside node_modules", {
+  timeout: patient.timeoutMs,
+}, async () => {
+  const project = join(lab.folder, "project");
+  mkdirSync(project);
+  const install = ["install", "--prefer-offline", "--ignore-scripts", "--no-audit"];
+  await outputOf(runProgram, "npm", [...install, "--prefix", project, built("npm")], patient);
+  const endisk = join(project, "node_modules/.bin/endisk");
+  const folders = [`XDG_CACHE_HOME=${project}`, `XDG_STATE_HOME=${project}`];
+  await assertServes(
+    lab.onBridge("env", [...folders, endisk, ...upArguments, join(project, "data")]),
+  );
+});

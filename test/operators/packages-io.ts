@@ -25,6 +25,6 @@ export async function buildPackage(folder: string, arch: Architecture = "amd64")
 
 /** The packages of Debian 13 that Node.js needs, and those that its RocksDB needs. */
 export const debianLibraries = [
-  ...["base-files", "libc6", "libgcc-s1", "libstdc++6"],
+  ...["base-files", "libatomic1", "libc6", "libgcc-s1", "libstdc++6"],
   ...["libbz2-1.0", "libgflags2.2", "liblz4-1", "libsnappy1v5", "libxxhash0", "libzstd1", "zlib1g"],
 ];

@@ -201,7 +201,7 @@ describe("real: network with untrusted peers", () => {
       const [host, port] = network.address.split(":");
       const socket = net.connect({ host: host!, port: Number(port) }, () => socket.write(bytes));
       const came: Buffer[] = [];
-      socket.on("data", (chunk) => came.push(chunk));
+      socket.on("data", (chunk: Buffer) => came.push(chunk));
       socket.on("error", () => {});
       socket.on("close", () => resolve(Buffer.concat(came)));
     });

@@ -36,7 +36,7 @@ async function fill(cluster: RealCluster, sizeBytes: number): Promise<void> {
     ...parseAddress(cluster.portal(1)),
     target: targetOf("disk0"),
   });
-  for (let offsetBytes = 0; offsetBytes < sizeBytes; ) {
+  for (let offsetBytes = 0; offsetBytes < sizeBytes;) {
     const write = new Prng(1 + offsetBytes / MiB).fill(Buffer.alloc(MiB));
     const cdb = Buffer.concat([write10(offsetBytes / sectorBytes, MiB / sectorBytes)], 16);
     const { status, sense } = await host.command(cdb, { write });

@@ -12,7 +12,7 @@ module.exports = async function* reportEvents(events) {
     else if (data.todo) yield lineOf("failed", `${data.name}: the test is unfinished`);
     else if (type === "test:fail") {
       const error = data.details.error.cause ?? data.details.error;
-      yield lineOf("failed", `${data.name}\n${error.stack ?? error}`);
+      yield lineOf("failed", `${data.name}\n${error instanceof Error ? error.stack : error}`);
     } else if (data.details.type !== "suite") yield lineOf("passed", data.name);
   }
 };

@@ -72,7 +72,7 @@ export async function listObjects<Item>(
   const query = new URLSearchParams(selectors);
   const readPage = (limit: number) =>
     callServer(pageObject, "get", `${path}?limit=${limit}&${query}`);
-  for (const items: Item[] = []; ; ) {
+  for (const items: Item[] = []; ;) {
     // A few huge objects, which any tenant can make, would put a page beyond the limit of a reply.
     const page = await readPage(pageItemsMax).catch(() => readPage(1));
     items.push(...(page?.items ?? []));

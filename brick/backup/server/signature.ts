@@ -15,10 +15,7 @@ export interface Credentials {
 }
 
 export type SignatureFault =
-  | "AccessDenied"
-  | "InvalidAccessKeyId"
-  | "RequestTimeTooSkewed"
-  | "SignatureDoesNotMatch";
+  "AccessDenied" | "InvalidAccessKeyId" | "RequestTimeTooSkewed" | "SignatureDoesNotMatch";
 
 const skewMsMax = 15 * 60_000;
 

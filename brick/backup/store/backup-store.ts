@@ -107,8 +107,7 @@ export const objectBytesMax = 64 * 1024 ** 2;
 
 /** A byte range, or the last bytes of an object. It is clipped to the object's size. */
 export type ObjectRange =
-  | { readonly fromBytes: number; readonly lengthBytes: number }
-  | { readonly lastBytes: number };
+  { readonly fromBytes: number; readonly lengthBytes: number } | { readonly lastBytes: number };
 
 export interface FoundObject {
   readonly bytes: Buffer;

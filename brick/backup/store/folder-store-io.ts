@@ -250,7 +250,7 @@ async function readRange(folder: SafeFolder, entry: string, range?: ObjectRange)
     const { from, to } = rangeWithin(sizeBytes, range);
     // Longer files are cut off: END did not write them, so they fail every check anyway.
     const bytes = Buffer.allocUnsafe(Math.min(to - from, objectBytesMax));
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const { bytesRead } = await file.read(bytes, at, bytes.length - at, from + at);
       if (bytesRead === 0) throw new StoreError("wrong", `${entry} became shorter`);
       at += bytesRead;

@@ -178,8 +178,7 @@ export class S3Client {
 }
 
 type Outcome =
-  | { readonly reply: S3Reply }
-  | { readonly fault: StoreError; readonly mayPass: boolean };
+  { readonly reply: S3Reply } | { readonly fault: StoreError; readonly mayPass: boolean };
 
 const silence = `no data came for ${silenceMsMax / 1000} seconds`;
 

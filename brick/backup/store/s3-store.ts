@@ -81,7 +81,7 @@ export class S3Store implements ServerAccess {
   /** A listing that includes each object's first bytes. Backup servers only. */
   async *listHeads(prefix: string, headBytes: number): AsyncIterable<StoredHead> {
     const query = { [headParameter]: String(headBytes) };
-    for (let token = ""; ; ) {
+    for (let token = ""; ;) {
       const { objects, next } = await this.#page(prefix, query, token);
       // Each page may take minutes, so short pages would let a server drag a listing out for days.
       if (next !== "" && objects.length < this.#pageNames) {

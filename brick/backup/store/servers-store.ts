@@ -431,7 +431,7 @@ export class ServersStore implements BackupStore, TendedServers {
     const { from, to } = rangeWithin(put.sizeBytes, range);
     const memberBytes = memberBytesOf(put);
     const parts: Promise<Buffer>[] = [];
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const index = Math.floor(at / memberBytes);
       const end = Math.min(to, (index + 1) * memberBytes);
       const place = { fromBytes: at - index * memberBytes, lengthBytes: end - at };

@@ -7,7 +7,7 @@
 export function elementsOf(xml: string, name: string, countMax = Infinity): string[] {
   const [start, end] = [`<${name}`, `</${name}>`];
   const contents: string[] = [];
-  for (let at = xml.indexOf(start); at >= 0 && contents.length < countMax; ) {
+  for (let at = xml.indexOf(start); at >= 0 && contents.length < countMax;) {
     at += start.length;
     if (/[\s/>]/.test(xml.charAt(at))) {
       const from = xml.indexOf(">", at) + 1;

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Prng } from "../../platform/prng.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { BrickRecord, ClusterState } from "../cluster-state.ts";
 import { writableBytes } from "./fill-weights.ts";
 import { localCopyPlacement, writePlacement } from "./placement.ts";
 
-test("the writable capacity allows for each copy being on a different brick", () => {
+test("the writable capacity allows for each copy being on a different brick", async () => {
   const free = fc.array(fc.nat(50), { maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(free, fc.integer({ min: 1, max: 4 }), (free, copies) => {
       const fits = (bytes: number) =>
         free.reduce((sum, freeBytes) => sum + Math.min(freeBytes, bytes), 0) >= copies * bytes;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Prng } from "../../platform/prng.ts";
 import { Placement } from "./placement.ts";
 
@@ -15,8 +15,8 @@ function bricksOf(list: number[], domain = (_index: number) => "") {
   return list.map((weight, index) => ({ number: index + 1, weight, domain: domain(index) }));
 }
 
-test("a brick is the first choice for a share of keys proportional to its weight", () => {
-  fc.assert(
+test("a brick is the first choice for a share of keys proportional to its weight", async () => {
+  await fc.assert(
     fc.property(weights, fc.nat(), (list, seed) => {
       const placement = new Placement(bricksOf(list));
       const total = list.reduce((sum, weight) => sum + weight, 0);
@@ -50,8 +50,8 @@ test("fallback bricks sort after all others, whatever their failure domain", () 
   }
 });
 
-test("adding or removing a brick does not change the order of the others", () => {
-  fc.assert(
+test("adding or removing a brick does not change the order of the others", async () => {
+  await fc.assert(
     fc.property(weights, fc.nat(), fc.nat(), (list, seed, pick) => {
       const all = bricksOf(list);
       const gone = all[pick % all.length]!;
@@ -66,8 +66,8 @@ test("adding or removing a brick does not change the order of the others", () =>
   );
 });
 
-test("a key's placement order lists each brick once, distinct failure domains first", () => {
-  fc.assert(
+test("a key's placement order lists each brick once, distinct failure domains first", async () => {
+  await fc.assert(
     fc.property(weights, fc.integer({ min: 1, max: 4 }), fc.nat(), (list, domainCount, seed) => {
       const domainOf = (index: number) => `rack ${index % domainCount}`;
       const placement = new Placement(bricksOf(list, domainOf));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { withLayout } from "../../../control/state/testing/machine-layout.ts";
 import type { ClusterState } from "../cluster-state.ts";
 import { domainCount, domainsOf } from "./failure-domain.ts";
@@ -15,7 +15,7 @@ function stateOf(machines: string, hasRacks: boolean): ClusterState {
   return withLayout({ bricks } as unknown as ClusterState, machines, racks);
 }
 
-test("the bricks chosen for a chunk leave nothing for repair to add or for GC to drop", () => {
+test("the bricks chosen for a chunk leave nothing for repair to add or for GC to drop", async () => {
   const layout = fc.array(fc.constantFrom(..."abcd"), { minLength: 6, maxLength: 6 });
   const some = fc.shuffledSubarray(numbers);
   const check = (
@@ -40,5 +40,7 @@ test("the bricks chosen for a chunk leave nothing for repair to add or for GC to
     assert.deepEqual(compare(state, wanted, chosen, numbers).missing, []);
     assert.deepEqual(compare(state, wanted, chosen.toReversed()).surplus, []);
   };
-  fc.assert(fc.property(layout, fc.integer({ min: 1, max: 4 }), some, some, fc.boolean(), check));
+  await fc.assert(
+    fc.property(layout, fc.integer({ min: 1, max: 4 }), some, some, fc.boolean(), check),
+  );
 });

@@ -189,7 +189,7 @@ function readHints(bytes: Buffer): Hint[] | null {
 
 function readPreserved(bytes: Buffer): PreservedRecord[] | null {
   const records: PreservedRecord[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     if (bytes.length - at < preservedHeadBytes) return null;
     const recordAt = at + preservedHeadBytes;
     const end = recordAt + bytes.readUInt16BE(at + 6);

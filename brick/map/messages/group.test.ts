@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { noOwner } from "../../chunk/owner.ts";
 import { changesOf, chunksOf, decodeEntry, type Entry, encodeEntryHead } from "./entry.ts";
 import { emptyTail } from "./entry-tail.ts";
@@ -179,9 +179,9 @@ test("a multi-grain write with too many, too few or missing parts is refused", (
   assert.equal(decodeEntry(Buffer.concat([asGroup, part]), 0), null, "a write with parts");
 });
 
-test("a corrupted multi-grain write is refused, or re-encodes to the same bytes", () => {
+test("a corrupted multi-grain write is refused, or re-encodes to the same bytes", async () => {
   const flips = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(flips, fc.nat(), (flips, cut) => {
       const message = Buffer.concat(encodeMapGroup(request));
       assert.equal(decodeMapGroup(message.subarray(0, cut % message.length)), null);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { noOwner } from "../../chunk/owner.ts";
 import type { Extent } from "../table/grain.ts";
 import * as messages from "./map-messages.ts";
@@ -106,9 +106,9 @@ function examine<T>(
   encodeAgain: (decoded: never) => Buffer[],
   expected: (message: T) => unknown = (message) => ({ ...message }),
 ): void {
-  test(`${name}: messages survive encoding and decoding, and junk is refused`, () => {
+  test(`${name}: messages survive encoding and decoding, and junk is refused`, async () => {
     const flips = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, flips, fc.nat(), (message, flips, cut) => {
         const body = Buffer.concat(encode(message));
         assert.deepEqual(decode(body), expected(message));

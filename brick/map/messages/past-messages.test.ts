@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { MapStatus } from "./map-messages.ts";
 import {
   decodeChangesReply,
@@ -29,8 +29,8 @@ const reply = fc.record({
   repeatsToGrain: uint48,
 });
 
-test("snapshot requests and replies survive encoding and decoding", () => {
-  fc.assert(
+test("snapshot requests and replies survive encoding and decoding", async () => {
+  await fc.assert(
     fc.property(request, reply, fc.nat(), (request, reply, cut) => {
       const asked = Buffer.concat(encodeMapPast(request));
       assert.deepEqual(decodeMapPast(asked), request);

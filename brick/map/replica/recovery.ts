@@ -304,7 +304,7 @@ async function fetchEntries(
     const what = { kind: "entries" as const };
     const page = await fetch(step.from, { shard: replica.shard, view, firstOp, lastOp, what });
     if (page === null || page.length < 1 + entryHeadBytes) return null;
-    for (let at = 1; at < page.length; ) {
+    for (let at = 1; at < page.length;) {
       const decoded = decodeEntry(page, at);
       if (decoded === null || decoded.entry.op !== firstOp) return null;
       entries.push(decoded.entry);

@@ -171,7 +171,7 @@ export function encodeRecords(records: readonly RecordPart[]): Buffer[] {
 
 export function decodeRecords(body: Buffer, from: number): RecordPart[] | null {
   const records: RecordPart[] = [];
-  for (let at = from; at < body.length; ) {
+  for (let at = from; at < body.length;) {
     if (body.length - at < recordHeadBytes) return null;
     const length = body.readUInt32BE(at + 16);
     const end = at + recordHeadBytes + length;

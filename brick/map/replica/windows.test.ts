@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { recordBodyBytesMax } from "../../log/segments.ts";
 import { emptyMetadata, encodeMetadata } from "./replica-metadata.ts";
@@ -21,8 +21,8 @@ const request = fc.record({
   landed: fc.boolean(),
 });
 
-test("dedup windows keep every request's outcome through encoding and decoding", () => {
-  fc.assert(
+test("dedup windows keep every request's outcome through encoding and decoding", async () => {
+  await fc.assert(
     fc.property(fc.array(request, { maxLength: 120 }), (requests) => {
       let windows = new DedupWindows();
       const ends = new Map<string, boolean>();

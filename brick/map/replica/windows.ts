@@ -197,7 +197,7 @@ export function imageOf(windows: DedupWindows): WindowsImage {
 export function windowsFrom(image: WindowsImage): DedupWindows | null {
   const bytes = Buffer.from(image, "base64");
   const windows = new DedupWindows();
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     if (bytes.length - at < windowBytes) return null;
     const branch = bytes.readUIntBE(at, 6);
     const epoch = bytes.readUIntBE(at + 6, 6);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { overwriteSectors } from "../../../test/testing/map/grain-model.ts";
 import { noOwner } from "../../chunk/owner.ts";
 import {
@@ -28,8 +28,8 @@ const step = fc.record({
   holders: fc.array(fc.integer({ min: 1, max: 65_535 }), { maxLength: 8 }),
 });
 
-test("writing into an encoded record gives the same result as into a decoded grain", () => {
-  fc.assert(
+test("writing into an encoded record gives the same result as into a decoded grain", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 40 }), (steps) => {
       let grain: Grain | undefined;
       for (const [at, { range, what, unmapped, lead, holders }] of steps.entries()) {

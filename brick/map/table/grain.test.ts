@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { overwriteSectors } from "../../../test/testing/map/grain-model.ts";
 import { noOwner } from "../../chunk/owner.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
@@ -117,8 +117,8 @@ function cellsOf(grain: Pick<Grain, "extents"> | undefined): Cell[] {
 const emptyCells = (): Cell[] => new Array<Cell>(sectorsPerGrain).fill(undefined);
 
 for (const overlay of [false, true]) {
-  test(`changes to ${overlay ? "an overlay's" : "a"} grain match a per-sector model`, () => {
-    fc.assert(
+  test(`changes to ${overlay ? "an overlay's" : "a"} grain match a per-sector model`, async () => {
+    await fc.assert(
       fc.property(changes, (changes) => {
         const cells = emptyCells();
         let generation = 0;
@@ -141,8 +141,8 @@ for (const overlay of [false, true]) {
   });
 }
 
-test("merging a catch-up (overlay) record into its base equals applying all changes in order", () => {
-  fc.assert(
+test("merging a catch-up (overlay) record into its base equals applying all changes in order", async () => {
+  await fc.assert(
     fc.property(changes, changes, (before, after) => {
       let base: Grain | undefined;
       let op = 0;
@@ -162,8 +162,8 @@ test("merging a catch-up (overlay) record into its base equals applying all chan
   );
 });
 
-test("an overlay record that covers every sector replaces the entire base record", () => {
-  fc.assert(
+test("an overlay record that covers every sector replaces the entire base record", async () => {
+  await fc.assert(
     fc.property(changes, changes, (before, after) => {
       const make = (changes: readonly Change[], op: number) => {
         let grain: Grain | undefined;
@@ -178,8 +178,8 @@ test("an overlay record that covers every sector replaces the entire base record
   );
 });
 
-test("extents laid over others replace them only where they overlap", () => {
-  fc.assert(
+test("extents laid over others replace them only where they overlap", async () => {
+  await fc.assert(
     fc.property(changes, changes, (below, above) => {
       const make = (changes: readonly Change[]) => {
         let grain: Grain | undefined;
@@ -376,9 +376,9 @@ test("a malformed record is refused", () => {
   assert.equal(decodeGrain(Buffer.concat([golden, Buffer.alloc(1)])), null);
 });
 
-test("decoding random bytes never throws, and accepts only what encodes to the same bytes", () => {
+test("decoding random bytes never throws, and accepts only what encodes to the same bytes", async () => {
   const flips = fc.array(fc.tuple(fc.nat(golden.length - 1), fc.nat(255)), { maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(flips, (flips) => {
       const bytes = Buffer.from(golden);
       for (const [at, value] of flips) bytes[at] = value;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { openSimKv, SimKvStore } from "../../../test/sim/platform/sim-kv.ts";
 import { noOwner } from "../../chunk/owner.ts";
 import type { Kv } from "../../platform/platform.ts";
@@ -314,9 +314,9 @@ class Trial {
   }
 }
 
-function checkAgainstMap(generations: readonly number[]): void {
+async function checkAgainstMap(generations: readonly number[]) {
   const step = stepUnder(fc.constantFrom(...generations));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 20, maxLength: 120 }), (steps) => {
       const trial = new Trial();
       for (const step of steps) {
@@ -337,8 +337,8 @@ function checkAgainstMap(generations: readonly number[]): void {
   );
 }
 
-test("the table behaves like a plain map, whenever checkpoints happen", () => {
-  checkAgainstMap([0, 1, 1, 1, 2, 2, 2 ** 32 - 1]);
+test("the table behaves like a plain map, whenever checkpoints happen", async () => {
+  await checkAgainstMap([0, 1, 1, 1, 2, 2, 2 ** 32 - 1]);
 });
 
 test("without snapshot records, the table acts as a plain map", () => checkAgainstMap([0]));

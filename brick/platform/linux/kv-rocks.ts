@@ -98,7 +98,7 @@ export function eachInRange<Bytes extends Buffer | string = Buffer>(
     highWaterMarkBytes: rangeStepBytes,
   });
   try {
-    for (let left = limit; left > 0; ) {
+    for (let left = limit; left > 0;) {
       const { rows, finished } = rocks.iterator_nextv_sync(
         iterator,
         Math.min(left, rangeStepPairs),

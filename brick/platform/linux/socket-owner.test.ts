@@ -18,28 +18,26 @@ for (const [listen, host] of [
   ["::1", "::1"],
 ] as const) {
   const skip = !hasIpv6 && (listen + host).includes(":");
-  test(
-    `both ways find who connects to ${listen} as ${host}, until it closes`,
-    { skip },
-    async (t) => {
-      const server = createServer({ allowHalfOpen: true }).listen(0, listen);
-      t.after(() => server.close());
-      await once(server, "listening");
-      const { port: localPort } = server.address() as AddressInfo;
-      const script = `exec 3<>/dev/tcp/${host}/${localPort}; read -u 3`;
-      const client = spawn("bash", ["-c", script], { uid, cwd: "/", stdio: "ignore" });
-      const [socket] = (await once(server, "connection")) as [Socket];
-      t.after(() => socket.destroy());
-      const ends = {
-        ...{ remoteAddress: socket.remoteAddress!, remotePort: socket.remotePort! },
-        ...{ localAddress: socket.localAddress!, localPort },
-      };
-      assert.deepEqual([diagnosedUserOf(ends), listedUserOf(ends)], [uid, uid]);
-      client.kill();
-      await once(socket.resume(), "end");
-      assert.deepEqual([diagnosedUserOf(ends), listedUserOf(ends)], [null, null]);
-    },
-  );
+  test(`both ways find who connects to ${listen} as ${host}, until it closes`, {
+    skip,
+  }, async (t) => {
+    const server = createServer({ allowHalfOpen: true }).listen(0, listen);
+    t.after(() => server.close());
+    await once(server, "listening");
+    const { port: localPort } = server.address() as AddressInfo;
+    const script = `exec 3<>/dev/tcp/${host}/${localPort}; read -u 3`;
+    const client = spawn("bash", ["-c", script], { uid, cwd: "/", stdio: "ignore" });
+    const [socket] = (await once(server, "connection")) as [Socket];
+    t.after(() => socket.destroy());
+    const ends = {
+      ...{ remoteAddress: socket.remoteAddress!, remotePort: socket.remotePort! },
+      ...{ localAddress: socket.localAddress!, localPort },
+    };
+    assert.deepEqual([diagnosedUserOf(ends), listedUserOf(ends)], [uid, uid]);
+    client.kill();
+    await once(socket.resume(), "end");
+    assert.deepEqual([diagnosedUserOf(ends), listedUserOf(ends)], [null, null]);
+  });
 }
 
 const lacksNamespaces = spawnSync("unshare", ["--user", "true"]).status !== 0;

@@ -254,7 +254,7 @@ export class ChunkIndex {
   /** Scans the whole index for the chunks at some locations. Each entry is current when yielded. */
   async *search(isWanted: (entry: ChunkEntry) => boolean) {
     const keys = new Map(this.dirtyKeys().map((key) => [keyName(key), key]));
-    for (let start: Buffer | null = indexStart; start !== null; ) {
+    for (let start: Buffer | null = indexStart; start !== null;) {
       const pairs = await this.#kv.scan({ start, end: indexEnd, limit: entriesPerScan });
       start = visitPairs(pairs, entriesPerScan, (bytes, _keyAt, valueAt, endAt) => {
         const entry = decodeChunkEntry(bytes, valueAt, endAt);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { noOwner } from "../../chunk/owner.ts";
 import { locationSlotBytes } from "../../memory/memory-budget.ts";
 import { Prng } from "../../platform/prng.ts";
@@ -13,13 +13,13 @@ const nameOf = (number: number) =>
     .fill(number, 14)
     .toString("latin1");
 
-test("the cache returns a chunk's latest location, and nothing once the chunk is removed", () => {
+test("the cache returns a chunk's latest location, and nothing once the chunk is removed", async () => {
   const step = fc.record({
     act: fc.constantFrom("put", "drop", "get"),
     number: fc.nat(20),
     offsetBytes: fc.nat(2 ** 32 - 1),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: "max" }), (steps) => {
       const cache = new LocationCache(4);
       const model = new Map<number, number>();

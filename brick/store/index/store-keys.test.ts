@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { isAscii } from "node:buffer";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { chunkKvKey, decodeChunkEntry, encodeChunkEntry, readChunkKey } from "./store-keys.ts";
 
 test("a chunk's entry is ASCII, whatever its numbers are", () => {
@@ -16,9 +16,9 @@ test("a chunk's entry is ASCII, whatever its numbers are", () => {
   assert.deepEqual(decodeChunkEntry(bytes), entry);
 });
 
-test("a chunk's key in the index is ASCII, gives the key back, and keeps the order of keys", () => {
+test("a chunk's key in the index is ASCII, gives the key back, and keeps the order of keys", async () => {
   const keys = fc.uint8Array({ minLength: 32, maxLength: 32 }).map((bytes) => Buffer.from(bytes));
-  fc.assert(
+  await fc.assert(
     fc.property(keys, keys, fc.nat(31), (key, other, sharedBytes) => {
       const kvKey = chunkKvKey(key);
       assert.ok(isAscii(kvKey));

@@ -17,7 +17,7 @@ test("the disk space reserved for the next startup is refilled in steps", async 
   await reserve.waitForSpace();
   assert.equal(reserve.sizeBytes, 0);
   const taken: number[] = [];
-  for (let goesOn = true; goesOn; ) {
+  for (let goesOn = true; goesOn;) {
     const before = reserve.sizeBytes;
     goesOn = await reserve.refill(1024 * MiB - before, unflushedBytes, 64 * MiB);
     taken.push((reserve.sizeBytes - before) / MiB);

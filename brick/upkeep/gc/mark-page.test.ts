@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { withLayout } from "../../../control/state/testing/machine-layout.ts";
 import { decodeChunkMark, encodeChunkMark } from "../../chunk/mark-messages.ts";
 import type { OwnedKey } from "../../chunk/owner.ts";
@@ -195,14 +195,14 @@ test("the map keeps a chunk's recorded locations even if no brick has the chunk"
   assert.deepEqual(page.corrections(state), []);
 });
 
-test("GC mark messages round-trip, and random bytes do not crash the decoder", () => {
+test("GC mark messages round-trip, and random bytes do not crash the decoder", async () => {
   const chunks = [1, 2, 3].map(owned);
   const marks = { gcEpoch: 2 ** 32 - 1, source: "walk", chunks } as const;
   const body = Buffer.concat(encodeChunkMark(marks));
   assert.deepEqual(decodeChunkMark(body), marks);
   assert.equal(body.subarray(0, 8).toString("hex"), "01010003ffffffff");
   assert.equal(decodeChunkMark(body.subarray(1)), null);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       decodeChunkMark(Buffer.from(bytes));
     }),

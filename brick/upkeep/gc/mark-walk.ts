@@ -194,7 +194,7 @@ export class MarkWalk {
       return false;
     }
     walk.pending = new MarkPage();
-    for (let at = 0; at < entries.length; ) {
+    for (let at = 0; at < entries.length;) {
       const begunMs = platform.clock.nowMs();
       const first = at;
       const chunks: NamedChunk[] = [];

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { newBrick } from "../../../control/state/bricks/brick-commands.ts";
 import { emptyClusterState } from "../../../control/state/cluster-machine.ts";
 import { withLayout } from "../../../control/state/testing/machine-layout.ts";
@@ -134,7 +134,7 @@ test("a copy that was never made counts as lost, and is repaired as far as brick
   assert.equal(task.full, false);
 });
 
-test("repair targets are eligible, distinct, and no more than the missing copies", () => {
+test("repair targets are eligible, distinct, and no more than the missing copies", async () => {
   const brick = fc.record({
     status: fc.constantFrom<BrickStatus[]>(
       "up",
@@ -150,7 +150,7 @@ test("repair targets are eligible, distinct, and no more than the missing copies
   });
   const cluster = fc.array(brick, { minLength: 1, maxLength: 8 });
   const holders = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       cluster,
       holders,

@@ -183,7 +183,7 @@ class Packer {
     let left = this.#left.get(source);
     if (left === undefined) this.#left.set(source, (left = Buffer.from(source.isRead)));
     const [movableFrom, movableTo] = movableRange(source);
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       if (left[at] === 0) {
         at += 1;
         continue;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type Bench,
   bytesOf,
@@ -43,9 +43,9 @@ async function countUp(bench: Bench, times: number, offsetBytes: number): Promis
   return tries;
 }
 
-test("a miscompare has the same offset however the buffers are split", () => {
+test("a miscompare has the same offset however the buffers are split", async () => {
   const cuts = fc.array(fc.nat(40), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), cuts, cuts, fc.nat(60), (bytes, a, b, at) => {
       const other = Buffer.from(bytes);
       if (at < other.length) other[at]! ^= 1;

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { EmptyRanges } from "./empty-ranges.ts";
 
 const grains = 60;
 
-test("the set of empty ranges matches a model under random adds and deletes", () => {
+test("the set of empty ranges matches a model under random adds and deletes", async () => {
   const step = fc.record({
     start: fc.nat(grains - 1),
     count: fc.integer({ min: 1, max: 20 }),
     add: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const ranges = new EmptyRanges();
       const empty = new Set<number>();

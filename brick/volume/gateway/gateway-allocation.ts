@@ -37,7 +37,7 @@ function shardRunsFrom(
   countMax: number,
 ): { grain: number; count: number }[] {
   const spans: { grain: number; count: number }[] = [];
-  for (let at = grain; at < endGrain && spans.length < countMax; ) {
+  for (let at = grain; at < endGrain && spans.length < countMax;) {
     const count = Math.min(grainsPerShardRun - (at % grainsPerShardRun), endGrain - at);
     spans.push({ grain: at, count });
     at += count;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { noOwner } from "../../chunk/owner.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { sectorsPerGrain } from "../../sizes.ts";
@@ -80,8 +80,8 @@ const step = fc.oneof(
   fc.record({ type: fc.constant("clear" as const) }),
 );
 
-test("the cache matches the map for any order of commits and look-up replies", () => {
-  fc.assert(
+test("the cache matches the map for any order of commits and look-up replies", async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 150, size: "max" }),
       fc.integer({ min: 1, max: 6 }),

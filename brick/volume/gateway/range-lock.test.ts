@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type HeldRange, RangeLock } from "./range-lock.ts";
 
 const kinds = ["read", "wholeRead", "write", "wholeWrite"] as const;
@@ -30,8 +30,8 @@ function waitsFor(later: Tracked, earlier: Tracked): boolean {
   return earlier.kind !== "read";
 }
 
-test("overlapping commands run in order of arrival, and no command waits without need", () => {
-  fc.assert(
+test("overlapping commands run in order of arrival, and no command waits without need", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
       const lock = new RangeLock();
       const all: Tracked[] = [];

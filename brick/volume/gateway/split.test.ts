@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import { isZero } from "../../is-zero.ts";
 import { grainBytes, sectorBytes } from "../../sizes.ts";
@@ -31,9 +31,9 @@ function checkCover(pieces: Piece[], offsetBytes: number, lengthBytes: number): 
   assert.equal(at, offsetBytes + lengthBytes);
 }
 
-test("splitWrite covers the range once, with the bytes in order, and finds the zeros", () => {
+test("splitWrite covers the range once, with the bytes in order, and finds the zeros", async () => {
   const part = fc.record({ sectors: fc.integer({ min: 1, max: 300 }), zero: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: 0, max: 2 * 128 * grainsPerShardRun }),
       fc.array(part, { minLength: 1, maxLength: 8 }),
@@ -64,8 +64,8 @@ test("splitWrite covers the range once, with the bytes in order, and finds the z
   );
 });
 
-test("splitUnmap yields at most two partial grains, plus one piece per shard crossed", () => {
-  fc.assert(
+test("splitUnmap yields at most two partial grains, plus one piece per shard crossed", async () => {
+  await fc.assert(
     fc.property(fc.nat(1 << 20), fc.integer({ min: 1, max: 1 << 20 }), (first, count) => {
       const pieces = splitUnmap(first * sectorBytes, count * sectorBytes);
       checkCover(pieces, first * sectorBytes, count * sectorBytes);

@@ -134,7 +134,7 @@ export function splitReference(
   part: ReferencedPart,
 ): Piece[] {
   const pieces: Piece[] = [];
-  for (let done = 0; done < lengthBytes; ) {
+  for (let done = 0; done < lengthBytes;) {
     const at = offsetBytes + done;
     const grain = Math.floor(at / grainBytes);
     const insideBytes = at - grain * grainBytes;

@@ -85,7 +85,7 @@ test("COMPARE AND WRITE increments through all portals at once lose no update", 
   let late = 0;
   const countUp = async (brick: number) => {
     const volume = bench.at(brick);
-    for (let counted = 0; counted < 20; ) {
+    for (let counted = 0; counted < 20;) {
       const found = await volume.read(0, 512);
       assert.ok(found.ok);
       const old = Buffer.concat(found.buffers);

@@ -77,7 +77,7 @@ export class SnapshotMap {
   async changes(range: GrainRange, since: number, pace: Pace): Promise<Uint8Array> {
     const states = new Uint8Array(range.grainCount);
     const shard = shardOf(this.#volume, range.firstGrain);
-    for (let done = 0; done < states.length; ) {
+    for (let done = 0; done < states.length;) {
       const left = { firstGrain: range.firstGrain + done, grainCount: states.length - done };
       const known = this.#stretchAt(left.firstGrain, since);
       if (known !== undefined) {
@@ -128,7 +128,7 @@ export class SnapshotMap {
   /** Looks up the extents in the range, keyed by grain. Unmapped grains are omitted. */
   async extents({ firstGrain, grainCount }: GrainRange): Promise<Map<number, readonly Extent[]>> {
     const found = new Map<number, readonly Extent[]>();
-    for (let done = 0; done < grainCount; ) {
+    for (let done = 0; done < grainCount;) {
       const left = { firstGrain: firstGrain + done, grainCount: grainCount - done };
       const reply = await this.#ask(mapPastMessage, left, 0, decodeExtents);
       for (const [grain, extents] of reply.grains) found.set(grain, extents);

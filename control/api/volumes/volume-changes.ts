@@ -197,7 +197,7 @@ export async function resizeVolume(
     }
   }
   await beginShrink(admin, uuid, sizeBytes);
-  for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes; ) {
+  for (let endBytes = volume.info.sizeBytes; endBytes > sizeBytes;) {
     // The volume may have left the caller's project since the request began.
     admin.volume(uuid);
     const fromBytes = Math.max(sizeBytes, endBytes - stepBytesMax);

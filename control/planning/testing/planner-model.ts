@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ShardRecord } from "../../../brick/cluster/cluster-state.ts";
 import { pinsWithSpace } from "../../../brick/cluster/placement/pins.ts";
 import { noPressure } from "../../../brick/cluster/space/brick-space.ts";

@@ -32,7 +32,7 @@ export class FakeDisk {
     this.names = prng.chance(0.5) ? new Map(this.names) : new Map(this.#durableNames);
     for (const file of this.names.values()) {
       for (const { offsetBytes, bytes } of file.unsynced) {
-        for (let at = 0; at < bytes.length; ) {
+        for (let at = 0; at < bytes.length;) {
           const end = Math.min(bytes.length, at + tearBytes - ((offsetBytes + at) % tearBytes));
           if (prng.chance(0.5)) {
             file.durable = patch(file.durable, offsetBytes + at, bytes.subarray(at, end));

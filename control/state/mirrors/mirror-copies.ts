@@ -78,7 +78,7 @@ export function withPrimaryNames(
   const isBlocked = (name: string) =>
     takenName(state, name) !== null && ![...moves.values()].some((volume) => volume.name === name);
   // A volume that keeps its name may block another one.
-  for (let count = 0; count !== moves.size; ) {
+  for (let count = 0; count !== moves.size;) {
     count = moves.size;
     for (const name of moves.keys()) if (isBlocked(name)) moves.delete(name);
   }

@@ -357,7 +357,7 @@ export function awaitsInVain(state: ClusterState, number: number): boolean {
  */
 function withoutRedundant(chain: readonly ShardView[], next: ShardView): ShardView[] {
   const kept = [...chain];
-  for (let at = 1; at < kept.length; ) {
+  for (let at = 1; at < kept.length;) {
     const view = kept[at]!;
     const others = [...kept.slice(0, at), ...kept.slice(at + 1), next];
     const covered = others.some((other) =>

@@ -1,5 +1,5 @@
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SnapshotHistory, type Step, stepKinds } from "../testing/snapshot-history.ts";
 
 /** The number of random command sequences to test. Set COMMAND_RUNS=100000 for more. */
@@ -11,12 +11,12 @@ const step: fc.Arbitrary<Step> = fc.record({
   b: fc.nat(30),
 });
 
-test("under random commands, snapshots and clones keep their content and nothing leaks", () => {
+test("under random commands, snapshots and clones keep their content and nothing leaks", async () => {
   const steps = fc.array(step, { minLength: 20, maxLength: 200, size: "max" });
   const property = fc.property(steps, (steps) => {
     const history = new SnapshotHistory();
     for (const next of steps) history.take(next);
     history.deleteAll();
   });
-  fc.assert(property, { numRuns: runs });
+  await fc.assert(property, { numRuns: runs });
 });

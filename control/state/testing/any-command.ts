@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { mirrorSettingsDefault } from "../../../brick/cluster/records/mirrors.ts";
 import type { Command, CommandOf } from "../commands.ts";
 import { selectorId } from "../schedules/selector-commands.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Branches } from "../../../brick/cluster/branches.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import {
@@ -103,7 +103,7 @@ test("shared data get the smallest k of their readers, and clones inherit the co
   assert.deepEqual(formOf("green"), {});
 });
 
-test("fragments lie on different bricks, at most m in a failure domain, and stay where they are", () => {
+test("fragments lie on different bricks, at most m in a failure domain, and stay where they are", async () => {
   const layout = fc.array(fc.constantFrom(..."abcde"), { minLength: 3, maxLength: 12 });
   const codes = fc.record({
     dataFragments: fc.constantFrom(2, 4),
@@ -126,7 +126,7 @@ test("fragments lie on different bricks, at most m in a failure domain, and stay
     const holders = bricks.toReversed().with(0, 0);
     assert.deepEqual(fragmentBricks(state, code, key, holders).with(0, 0), holders);
   };
-  fc.assert(fc.property(layout, codes, fc.nat(), check));
+  await fc.assert(fc.property(layout, codes, fc.nat(), check));
 });
 
 test("a restored or mirrored volume inherits a code only where the cluster can carry it", () => {

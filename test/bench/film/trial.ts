@@ -159,7 +159,7 @@ export async function showFilm(cluster: RealCluster, trial: Trial): Promise<Show
   }, tickMs);
   let longestReadMs = 0;
   try {
-    for (let next = 0; next < filmBytes / pieceBytes; ) {
+    for (let next = 0; next < filmBytes / pieceBytes;) {
       while (playback.piecesWanted === 0) await sleep(tickMs);
       const pieces = Math.min(playback.piecesWanted, piecesMax);
       const readBytes = pieces * pieceBytes;

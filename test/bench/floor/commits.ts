@@ -28,7 +28,7 @@ const times: CommitTimes = {
 };
 process.send!(times);
 await file.close();
-process.disconnect();
+process.disconnect!();
 
 async function pass(): Promise<number> {
   const commit = [Buffer.alloc(bytes, 7)];

@@ -53,7 +53,7 @@ export function runSync(program: string, ...args: readonly string[]): string {
 }
 
 export function waitSync(what: string, holds: () => boolean): void {
-  for (const endMs = performance.now() + waitMsMax; !holds(); ) {
+  for (const endMs = performance.now() + waitMsMax; !holds();) {
     if (performance.now() > endMs) throw new Error(`${what}: not within ${waitMsMax} ms`);
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pollEveryMs);
   }

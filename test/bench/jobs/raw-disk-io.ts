@@ -45,7 +45,7 @@ export async function measureRawDisk(
     const endMs = performance.now() + seconds * 1000;
     const tookMs: number[] = [];
     const writeOn = async () => {
-      for (let fromMs = performance.now(); fromMs < endMs; ) {
+      for (let fromMs = performance.now(); fromMs < endMs;) {
         // A synchronous write avoids the thread pool, which makes a single small write 50 % slower.
         if (depth === 1) fs.writeSync(file, block, 0, blockBytes, place());
         else await write(file, block, 0, blockBytes, place());

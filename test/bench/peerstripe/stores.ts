@@ -118,7 +118,7 @@ export function probedChunks(trace: Trace, seed: number): StoreFile {
   return (fileMb) => {
     const pieces: Piece[] = [];
     let without = 0;
-    for (let left = fileMb; left > 0; ) {
+    for (let left = fileMb; left > 0;) {
       const { node, mb: freeMb } = store.lookUp();
       const mb = Math.min(left, freeMb, probedChunkMb);
       without = mb > 0 ? 0 : without + 1;

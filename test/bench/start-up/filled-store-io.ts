@@ -40,7 +40,7 @@ export async function fillStore(storeFolder: string, bytes: number): Promise<num
     kv.write(changes, { sync: false });
     changes = [];
   };
-  for (let made = 0; made < chunkCount; ) {
+  for (let made = 0; made < chunkCount;) {
     segment += 1;
     const inThis = Math.min(perSegment, chunkCount - made);
     for (let at = 0; at < inThis; at += 1) {

@@ -121,7 +121,7 @@ export class Ceph {
 
   async #settled(): Promise<void> {
     let states = "";
-    for (const endMs = performance.now() + settledMsMax; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + settledMsMax; performance.now() < endMs;) {
       states = await this.#run("ceph", ["pg", "stat"]);
       if (/^\d+ pgs: \d+ active\+clean;/.test(states)) return;
       const ended = this.#daemons.find(({ exitCode }) => exitCode !== null);

@@ -98,7 +98,7 @@ export class Initiator {
     this.#socket = socket;
     this.#options = options;
     socket.on("connect", () => this.#sendLogin());
-    socket.on("data", (bytes) => this.#cutter.push(bytes, (pdu) => this.#receive(pdu)));
+    socket.on("data", (bytes: Buffer) => this.#cutter.push(bytes, (pdu) => this.#receive(pdu)));
     socket.on("error", (error) => this.#fail(error.message));
     socket.on("close", () => this.#fail("the connection was closed"));
   }

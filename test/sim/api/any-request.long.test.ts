@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import type { Clock } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
@@ -53,7 +53,7 @@ class Fuzzer {
   }
 
   async command(seed: number): Promise<void> {
-    const [command] = fc.sample(anyCommand, { seed, numRuns: 1 });
+    const [command] = await fc.sample(anyCommand, { seed, numRuns: 1 });
     const result = await this.#answer(this.#anyNode().control.submit(command!));
     if (result.ok) return;
     this.#mustExplain(JSON.stringify(command), result.fault);

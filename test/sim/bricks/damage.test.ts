@@ -156,7 +156,7 @@ async function beforeStart(
 /** A start reads only the log after the last checkpoint, and a sweep may have just made one. */
 async function writeAfterCheckpoint(cluster: SimCluster, brick: BrickNumber): Promise<void> {
   const { counters } = cluster.node(brick).store;
-  for (let before = -1; before !== counters.checkpoints; ) {
+  for (let before = -1; before !== counters.checkpoints;) {
     before = counters.checkpoints;
     await writePieces(cluster);
   }

@@ -176,7 +176,7 @@ export class Counters {
   #checkCounter(counter: number, last: number): string | null {
     /** Maps each id to the COMPARE AND WRITE attempt that replaced it. */
     const successors = new Map<number, Attempt>();
-    for (let id = last; id !== 0; ) {
+    for (let id = last; id !== 0;) {
       const attempt = this.#attempts.get(id);
       if (attempt === undefined || attempt.counter !== counter) return `${id} was never written`;
       if (successors.has(attempt.previous)) return `two were written over ${attempt.previous}`;

@@ -276,7 +276,7 @@ export class DiskTrouble {
     this.counts.rotten += 1;
     this.#atlas.doubt(brick);
     if (atStart) machine.kill();
-    for (let starts = 0; index.isRotten && starts < rottenStartsMax; ) {
+    for (let starts = 0; index.isRotten && starts < rottenStartsMax;) {
       await pause(this.#scene, orderMs);
       if (!this.#scene.working()) break;
       if (machine.running) continue;

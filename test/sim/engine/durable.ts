@@ -36,7 +36,7 @@ export function notDurable(
   const writing = up.filter((brick) => !isOutOfSpace(brick)).length;
   const wanted = Math.min(options.copies, Math.max(1, writing >= 2 ? writing : up.length));
   const sectors = data.length / sectorBytes;
-  for (let at = 0; at < sectors; ) {
+  for (let at = 0; at < sectors;) {
     const sector = firstSector + at;
     const count = Math.min(sectors - at, sectorsPerGrain - (sector % sectorsPerGrain));
     const written = data.subarray(at * sectorBytes, (at + count) * sectorBytes);

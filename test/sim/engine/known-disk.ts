@@ -241,7 +241,7 @@ function good<Good extends { ok: true }>(result: Good | { ok: false; fault: Volu
 
 /** Cuts a range at grains: bytes `from` to `to` of the grain are those from `at` of the range. */
 function* piecesOf(offsetBytes: number, lengthBytes: number) {
-  for (let at = 0; at < lengthBytes; ) {
+  for (let at = 0; at < lengthBytes;) {
     const from = (offsetBytes + at) % grainBytes;
     const to = Math.min(grainBytes, from + lengthBytes - at);
     yield { grain: Math.floor((offsetBytes + at) / grainBytes), from, to, at };

@@ -273,7 +273,7 @@ function eachPage(
   lengthBytes: number,
   visit: (page: number, from: number, at: number, count: number) => void,
 ): void {
-  for (let at = 0; at < lengthBytes; ) {
+  for (let at = 0; at < lengthBytes;) {
     const page = Math.floor((offsetBytes + at) / pageBytes);
     const from = (offsetBytes + at) % pageBytes;
     const count = Math.min(pageBytes - from, lengthBytes - at);

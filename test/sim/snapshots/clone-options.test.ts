@@ -27,7 +27,7 @@ async function begin(more: object = {}) {
 async function mappedIn(cluster: SimCluster, name: string): Promise<number[][]> {
   const volume = await new KnownDisk(cluster, name).open();
   const mapped: number[][] = [];
-  for (let at = 0; at < volume.info.sizeBytes; ) {
+  for (let at = 0; at < volume.info.sizeBytes;) {
     const asked = volume.allocation(at, volume.info.sizeBytes - at, 64);
     const reply = await cluster.world.complete(asked);
     assert.ok(reply.ok);

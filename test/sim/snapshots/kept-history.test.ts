@@ -83,7 +83,7 @@ async function historyOf({ cluster, worker, access }: Scene) {
 /** Writes new data from the start of the volume until a write is refused. Returns their amount. */
 async function writeUntilFull(cluster: SimCluster, volume: string): Promise<number> {
   const prng = new Prng(2);
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const write = cluster.volumeAt(1, volume)!.write(at, [prng.fill(Buffer.alloc(MiB / 2))]);
     const result = await cluster.world.complete(write, 600_000);
     if (result.ok) at += MiB / 2;

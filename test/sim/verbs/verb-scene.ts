@@ -62,7 +62,7 @@ export class VerbScene {
 
   /** Waits until all background work is complete and the shards' views have stopped changing. */
   async calm(): Promise<void> {
-    for (let before = -1; ; ) {
+    for (let before = -1; ;) {
       const found = await this.settled();
       if (found !== null) throw new Error(`not calm before the verb: ${found}`);
       const views = this.state.shards.reduce((sum, { view }) => sum + view, 0);

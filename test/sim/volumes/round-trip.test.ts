@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "commander";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { backupPrefix } from "../../../brick/cluster/records/backups.ts";
 import { keepText } from "../../../brick/cluster/records/keep-rule.ts";
 import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
@@ -34,12 +34,12 @@ import { Operator } from "../verbs/operator.ts";
 
 const wallMs = fc.integer({ min: Date.UTC(2001, 0), max: Date.UTC(2200, 0) });
 
-function holds<Value>(values: fc.Arbitrary<Value>, check: (value: Value) => void): void {
-  fc.assert(fc.property(values, check), { numRuns: 200 });
+async function holds<Value>(values: fc.Arbitrary<Value>, check: (value: Value) => void) {
+  await fc.assert(fc.property(values, check), { numRuns: 200 });
 }
 
-test("a time with milliseconds is read exactly, by the command line and by the API", () => {
-  holds(wallMs, (ms) => {
+test("a time with milliseconds is read exactly, by the command line and by the API", async () => {
+  await holds(wallMs, (ms) => {
     for (const text of [exactTimeText(ms), timeOf(ms)]) {
       assert.equal(pastTimeSchema.parse(text), ms);
       assert.equal(futureTimeSchema.parse(text), ms);
@@ -49,8 +49,8 @@ test("a time with milliseconds is read exactly, by the command line and by the A
   });
 });
 
-test("a point in time given in whole seconds includes all of that second", () => {
-  holds(wallMs, (ms) => {
+test("a point in time given in whole seconds includes all of that second", async () => {
+  await holds(wallMs, (ms) => {
     const firstMs = ms - (ms % 1000);
     assert.equal(pastTimeSchema.parse(timeText(ms)), firstMs + 999);
     assert.equal(timeField.parse(timeText(ms)).lastMs, firstMs + 999);
@@ -72,8 +72,8 @@ test("time formats of other programs are accepted, and invalid times are rejecte
   assert.equal(timeField.safeParse("2026-12-25T12:00:00").success, false);
 });
 
-test("printed durations parse back exactly, or to their printed precision if rounded", () => {
-  holds(fc.integer({ min: 1, max: 4000 * 86_400 }), (seconds) => {
+test("printed durations parse back exactly, or to their printed precision if rounded", async () => {
+  await holds(fc.integer({ min: 1, max: 4000 * 86_400 }), (seconds) => {
     const ms = 1000 * seconds;
     assert.equal(durationSchema.parse(exactDurationText(ms)), ms);
     assert.equal(durationText(durationSchema.parse(durationText(ms))), durationText(ms));
@@ -81,12 +81,12 @@ test("printed durations parse back exactly, or to their printed precision if rou
   });
 });
 
-test("printed sizes parse back exactly, or to their printed precision if rounded", () => {
+test("printed sizes parse back exactly, or to their printed precision if rounded", async () => {
   const some = fc.oneof(
     fc.integer({ min: 1, max: 20_000 }),
     fc.integer({ min: 1, max: volumeBytesMax / MiB }),
   );
-  holds(some, (count) => {
+  await holds(some, (count) => {
     assert.equal(volumeSizeSchema.parse(exactSizeText(count * MiB)), count * MiB);
     assert.equal(rateSchema.parse(`${exactSizeText(count)}/s`), count);
     assert.ok(Math.abs(sizeSchema.parse(sizeText(count)) - count) <= count / 100);
@@ -95,12 +95,12 @@ test("printed sizes parse back exactly, or to their printed precision if rounded
   assert.deepEqual([1.5 * 2 ** 40, 9537 * MiB].map(exactSizeText), ["1.5TiB", "9537MiB"]);
 });
 
-test("retention rules, and the names that END gives to snapshots, are valid input", () => {
+test("retention rules, and the names that END gives to snapshots, are valid input", async () => {
   const count = fc.integer({ min: 1, max: 512 });
-  holds(fc.record({ daily: count, yearly: count }, { noNullPrototype: true }), (keep) => {
+  await holds(fc.record({ daily: count, yearly: count }, { noNullPrototype: true }), (keep) => {
     assert.deepEqual(keepSchema.parse(keepText(keep)), keep);
   });
-  holds(wallMs, (ms) => {
+  await holds(wallMs, (ms) => {
     for (const prefix of [scheduledPrefix, backupPrefix]) snapshotName.parse(nameAt(prefix, ms));
   });
 });

@@ -188,7 +188,7 @@ export class MapFuzz implements FuzzWorld {
 
   #control(): void {
     for (const [brick, slot] of this.#slots) this.#watch(brick, slot);
-    for (let changed = true; changed; ) {
+    for (let changed = true; changed;) {
       changed = false;
       for (const change of this.#plan()) if (this.#carryOut(change)) changed = true;
     }

@@ -92,13 +92,11 @@ test("completion works in bash for a word with colons, although bash splits it t
 
 const hasFish = spawnSync("fish", ["--version"]).status === 0;
 
-test(
-  "fish shows a description for each candidate",
-  { skip: !hasFish && "fish is not installed" },
-  (t) => {
-    const { path } = answering(t, "fish", "iqn");
-    const code = `${completionScript("fish", path)}\ncomplete -C "endisk volume deny disk0 iqn"`;
-    const { stdout, stderr } = spawnSync("fish", ["--no-config", "-c", code], { encoding: "utf8" });
-    assert.equal(stdout, "iqn.a:1\ta host\niqn.a:2\ta host\n", stderr);
-  },
-);
+test("fish shows a description for each candidate", {
+  skip: !hasFish && "fish is not installed",
+}, (t) => {
+  const { path } = answering(t, "fish", "iqn");
+  const code = `${completionScript("fish", path)}\ncomplete -C "endisk volume deny disk0 iqn"`;
+  const { stdout, stderr } = spawnSync("fish", ["--no-config", "-c", code], { encoding: "utf8" });
+  assert.equal(stdout, "iqn.a:1\ta host\niqn.a:2\ta host\n", stderr);
+});

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { z } from "zod";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { type Command, decodeEnvelope, encodeEnvelope } from "../../../control/state/commands.ts";
@@ -41,7 +41,11 @@ function textOf(...pieces: string[]): fc.Arbitrary<string> {
   return fc.array(fc.constantFrom(...pieces), { maxLength: 12 }).map((parts) => parts.join(""));
 }
 
-function check<T>(texts: fc.Arbitrary<string>, rule: z.ZodType<T>, taken: (value: T) => void) {
+async function check<T>(
+  texts: fc.Arbitrary<string>,
+  rule: z.ZodType<T>,
+  taken: (value: T) => void,
+) {
   let acceptedCount = 0;
   const property = fc.property(texts, (text) => {
     const read = rule.safeParse(text);
@@ -49,11 +53,11 @@ function check<T>(texts: fc.Arbitrary<string>, rule: z.ZodType<T>, taken: (value
     acceptedCount += 1;
     taken(read.data);
   });
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
   assert.ok(acceptedCount > 10, `only ${acceptedCount} values were accepted`);
 }
 
-test("the cluster accepts every address that the command line accepts", () => {
+test("the cluster accepts every address that the command line accepts", async () => {
   const joinBrick = exampleOf("joinBrick");
   const texts = fc.oneof(
     textOf("n", "1", ".", "-", "_", ":", "[", "]", "::", "fe80", "%eth0", "3320", "x".repeat(60)),
@@ -61,7 +65,7 @@ test("the cluster accepts every address that the command line accepts", () => {
       .constantFrom("n1", "vm", "a", "[::1]", "10.0.0.1", "x".repeat(255))
       .map((host) => `${host}:3320`),
   );
-  check(texts, addressSchema, (address) => {
+  await check(texts, addressSchema, (address) => {
     parseAddress(address);
     assertTaken({
       ...joinBrick,
@@ -72,31 +76,35 @@ test("the cluster accepts every address that the command line accepts", () => {
   });
 });
 
-test("the cluster accepts every volume name, size and copy count that the CLI accepts", () => {
+test("the cluster accepts every volume name, size and copy count that the CLI accepts", async () => {
   const createVolume = exampleOf("createVolume");
-  check(textOf("a", "0", "-", ".", "A", "_", "x".repeat(30)), volumeName, (name) => {
+  await check(textOf("a", "0", "-", ".", "A", "_", "x".repeat(30)), volumeName, (name) => {
     assertTaken({ ...createVolume, name });
   });
-  check(textOf("1", "0", "5", ".", "M", "G", "T", "iB", "B", " "), volumeSizeSchema, (bytes) => {
-    assert.equal(wrongVolumeSize(bytes), null);
-    assertTaken({ ...createVolume, sizeBytes: bytes });
-  });
-  check(textOf("1", "2", "4", "5", "0"), copiesSchema, (count) => {
+  await check(
+    textOf("1", "0", "5", ".", "M", "G", "T", "iB", "B", " "),
+    volumeSizeSchema,
+    (bytes) => {
+      assert.equal(wrongVolumeSize(bytes), null);
+      assertTaken({ ...createVolume, sizeBytes: bytes });
+    },
+  );
+  await check(textOf("1", "2", "4", "5", "0"), copiesSchema, (count) => {
     assert.equal(wrongCopies(count), null);
   });
 });
 
-test("the cluster accepts every failure domain and capacity that the CLI accepts", () => {
+test("the cluster accepts every failure domain and capacity that the CLI accepts", async () => {
   const joinBrick = exampleOf("joinBrick");
-  check(textOf("rack", "A", "1", ".", "-", "_", " ", "/"), failureDomain, (domain) => {
+  await check(textOf("rack", "A", "1", ".", "-", "_", " ", "/"), failureDomain, (domain) => {
     assertTaken({ ...joinBrick, domain });
   });
-  check(textOf("1", "0", "5", ".", "G", "T", "iB", "B"), capacitySchema, (capacityBytes) => {
+  await check(textOf("1", "0", "5", ".", "G", "T", "iB", "B"), capacitySchema, (capacityBytes) => {
     assertTaken({ ...joinBrick, capacityBytes });
   });
 });
 
-test("the cluster accepts every host name, CHAP user and LUN that the CLI accepts", () => {
+test("the cluster accepts every host name, CHAP user and LUN that the CLI accepts", async () => {
   const setInitiator = exampleOf("setInitiator");
   const names = fc
     .tuple(
@@ -104,10 +112,10 @@ test("the cluster accepts every host name, CHAP user and LUN that the CLI accept
       fc.string({ unit: "grapheme" }),
     )
     .map(([start, end]) => `${start}a:${end}`);
-  check(names, initiatorNameSchema, (name) => assertTaken({ ...setInitiator, name }));
-  check(fc.string(), chapUser, (user) => {
+  await check(names, initiatorNameSchema, (name) => assertTaken({ ...setInitiator, name }));
+  await check(fc.string(), chapUser, (user) => {
     assertTaken({ ...setInitiator, chap: { ...setInitiator.chap!, user } });
   });
   const allowVolume = exampleOf("allowVolume");
-  check(textOf("2", "5", "0"), lunSchema, (lun) => assertTaken({ ...allowVolume, lun }));
+  await check(textOf("2", "5", "0"), lunSchema, (lun) => assertTaken({ ...allowVolume, lun }));
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { addressText } from "../../../brick/rpc/address.ts";
 import { volumeName } from "../../../control/state/values.ts";
@@ -49,16 +49,16 @@ test("an invalid size is refused with the option, the value and what would be va
   assert.throws(() => parseOption("--size", undefined, sizeSchema), /--size is missing/);
 });
 
-test("any byte count is unchanged by formatting and parsing it", () => {
-  fc.assert(
+test("any byte count is unchanged by formatting and parsing it", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 52 }), (bytes) => {
       assert.equal(sizeOf(`${bytes}B`), bytes);
     }),
   );
 });
 
-test("a printed size is rounded down by at most 1 %", () => {
-  fc.assert(
+test("a printed size is rounded down by at most 1 %", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 50 }), (bytes) => {
       const shown = sizeOf(sizeText(bytes));
       assert.ok(shown <= bytes && shown >= bytes * 0.99);

@@ -35,7 +35,7 @@ export function addEvents(endisk: Command): void {
     if (options.json === true && options.follow !== true) return print(options, first, () => "");
     // With --json --follow, each line is one event.
     const lineOf = options.json === true ? JSON.stringify : eventLine;
-    for (let events = first.items; ; ) {
+    for (let events = first.items; ;) {
       for (const event of events) process.stdout.write(`${lineOf(event)}\n`);
       if (options.follow !== true) return;
       fields.after = String(events.at(-1)?.sequence ?? fields.after);

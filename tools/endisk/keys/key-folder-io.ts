@@ -79,7 +79,7 @@ export function storeKeys(keyFolder: string, keys: BrickKeys, isShown = false): 
   const store = () => {
     fs.mkdirSync(keyFolder, { recursive: true, mode: 0o700 });
     // An earlier attempt may have made the key folder, and not synced its parent.
-    for (let made = keyFolder; made === keyFolder || made.length > existing.length; ) {
+    for (let made = keyFolder; made === keyFolder || made.length > existing.length;) {
       made = dirname(made);
       syncFolder(made);
     }

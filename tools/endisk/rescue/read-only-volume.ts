@@ -104,7 +104,7 @@ export class ReadOnlyVolume extends VolumeCommands<unknown> implements Volume {
 
   *#grainsIn(offsetBytes: number, endBytes: number): IterableIterator<StoppedGrain> {
     const endGrain = Math.ceil(endBytes / grainBytes);
-    for (let first = Math.floor(offsetBytes / grainBytes); first < endGrain; ) {
+    for (let first = Math.floor(offsetBytes / grainBytes); first < endGrain;) {
       const count = grainsToRunEnd(first, endGrain);
       yield* this.#volume.lookup(first, count);
       first += count;

@@ -33,7 +33,7 @@ export async function walkVolume(
   findings: Findings = { foundBytes: 0, missing: [] },
 ): Promise<Findings> {
   const endGrain = volume.grainCount;
-  for (let first = 0; first < endGrain; ) {
+  for (let first = 0; first < endGrain;) {
     const count = grainsToRunEnd(first, endGrain);
     const grains = volume.lookup(first, count);
     for (let at = 0; at < grains.length; at += inFlightMax) {

@@ -103,7 +103,7 @@ function dataSizeIn(block: Buffer): number | null {
 function blocksIn(bytes: Buffer, hash: Hash): FoundBlock[] {
   const byContext = new Map<number, FoundBlock[]>();
   let most: FoundBlock[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const endBytes = endOfPairs(bytes, at) ?? endOfFrame(bytes, at);
     const block = endBytes === null ? null : blockAt(bytes, at, endBytes, hash);
     const alike = block === null ? [] : (byContext.get(block.context) ?? []);

@@ -81,7 +81,7 @@ export async function withStartSpace<T>(
   log: Log,
   action: () => T | Promise<T>,
 ): Promise<T> {
-  for (let isLogged = false; ; ) {
+  for (let isLogged = false; ;) {
     let code: string;
     try {
       return await action();

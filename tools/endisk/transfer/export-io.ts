@@ -33,7 +33,7 @@ export async function exportImage(deps: TransferDeps, request: ExportRequest) {
 function outgoingDisk(deps: QemuDeps, drive: Drive, sizeBytes: number): OutgoingDisk {
   const writeRaw = async (target: RawTarget) => {
     await using pieces = await openPieces(deps, drive);
-    for (let at = 0; at < sizeBytes; ) {
+    for (let at = 0; at < sizeBytes;) {
       const piece = await pieces.read(at);
       await target.write(at, piece);
       at += piece.length;

@@ -87,7 +87,7 @@ async function requireFit(deps: TransferDeps, image: Source, freeBytes: number):
   await using pieces = await openPieces(deps, image.drive);
   const step = Math.ceil(image.dataBytes / grainBytes / sampledGrainsMax);
   const sums = new Set<number>();
-  for (let at = 0; at < image.sizeBytes; ) {
+  for (let at = 0; at < image.sizeBytes;) {
     const piece = await pieces.read(at);
     for (let from = 0; from < piece.length && pieces.hasData(at); from += grainBytes) {
       const sum = crc32(piece.subarray(from, from + grainBytes));

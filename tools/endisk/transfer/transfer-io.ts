@@ -135,7 +135,7 @@ async function watchCluster(
   { number, needsSpace }: { number: number; needsSpace: boolean },
   signal: AbortSignal,
 ) {
-  for (let seenMs = performance.now(); performance.now() - seenMs < deps.brickDownMsMax; ) {
+  for (let seenMs = performance.now(); performance.now() - seenMs < deps.brickDownMsMax;) {
     await sleep(Math.min(watchEveryMsMax, deps.brickDownMsMax / 4), null, { signal });
     const status = await deps.ask("GET /v1/status").catch(() => null);
     if (status?.bricks.some((brick) => brick.number === number && brick.reachable)) {

@@ -21,7 +21,7 @@ export function runUnlocked(host: HostMachine): RunProgram {
   const takenAt = () => statSync(path, { throwIfNoEntry: false })?.ctimeMs;
   return async (...call) => {
     const endMs = performance.now() + lockHeldMsMax;
-    for (const first = takenAt(); first !== undefined && takenAt() === first; ) {
+    for (const first = takenAt(); first !== undefined && takenAt() === first;) {
       if (performance.now() > endMs) rmSync(path, { force: true });
       else await sleep(pollMs);
     }

@@ -33,10 +33,7 @@ const questions: Readonly<Record<PastVerb, (props: PastQuestionProps) => unknown
 const rowsAtOnce = 12;
 
 type Asked =
-  | { readonly verb: PastVerb; readonly recoveryPoint: RecoveryPoint }
-  | "snapshot"
-  | "rules"
-  | null;
+  { readonly verb: PastVerb; readonly recoveryPoint: RecoveryPoint } | "snapshot" | "rules" | null;
 
 interface VolumePastProps {
   readonly volume: Volume;

@@ -106,7 +106,7 @@ export class MirrorLoad {
 
   async #keepWorking(pauseMsMax: number): Promise<void> {
     const { site, prng } = this.#deps;
-    for (let isWell = true; ; ) {
+    for (let isWell = true; ;) {
       // Half of the commands follow at once, while the mirror still works on the one before.
       const pauseMs = prng.chance(0.5) ? 0 : 2 * prng.unit() * pauseMsMax;
       await pause(site, isWell ? pauseMs : pauseAfterFaultMs);

@@ -57,7 +57,7 @@ export class RandomHistory {
     scene.startLoad(this.#primary, this.#pace);
     await scene.until(() => scene.record(scene.oslo)?.members[1]?.isCopied === true);
     const chosen = Object.keys(this.#actions).filter(() => prng.chance(0.6));
-    for (const endMs = scene.nowMs + faultyMs; scene.nowMs < endMs; ) {
+    for (const endMs = scene.nowMs + faultyMs; scene.nowMs < endMs;) {
       await scene.sites.run(prng.unit() * prng.pick([200, 2000]));
       const action = chosen.length > 0 && prng.chance(0.3) ? prng.pick(chosen) : null;
       this.#note(action ?? "a snapshot at the secondary");
