@@ -75,13 +75,11 @@ test("the memory budget sets V8's heap flags and the allocator's trim threshold"
   assert.deepEqual(nodeFlags, [
     "--max-old-space-size=1024",
     "--max-semi-space-size=8",
-    "--scavenger-max-new-space-capacity-mb=8",
   ]);
   assert.equal(environment.MALLOC_TRIM_THRESHOLD_, String(4 * MiB));
   const { nodeFlags: ofMuch } = memoryRuntime(4 * GiB);
   assert.deepEqual(ofMuch, [
     "--max-old-space-size=4096",
     "--max-semi-space-size=16",
-    "--scavenger-max-new-space-capacity-mb=32",
   ]);
 });

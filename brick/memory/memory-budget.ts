@@ -156,7 +156,6 @@ export interface MemoryRuntime {
 
 /** Caps V8's young generation: it has three semi-spaces, and would grow each to 64 MiB. */
 const semiSpaceMiBMax = 16;
-const scavengerMiBMax = 32;
 /** Node's threads for disk calls. Look-ups on a slow disk must leave some of them to the log. */
 const poolThreads = 2 * batchesInFlightMax + 8;
 /** The lowest heap limit. It is generous, because V8 aborts the process if it is exceeded. */
@@ -176,8 +175,6 @@ export function memoryRuntime(memoryBytes: number): MemoryRuntime {
     nodeFlags: [
       `--max-old-space-size=${Math.max(heapMiBMin, mib)}`,
       `--max-semi-space-size=${semiSpaceMiB}`,
-      // V8 lets twice this much of new buffers pile up before it collects them.
-      `--scavenger-max-new-space-capacity-mb=${Math.min(scavengerMiBMax, powerOfTwo(mib / 32))}`,
     ],
     environment: {
       MALLOC_MMAP_THRESHOLD_: String(256 * MiB),
