@@ -114,7 +114,9 @@ export class ReadRing {
     assert(this.#completionsMask >= ringReadsMax - 1, "every read has a place for its completion");
     // Entries are submitted in the order in which they lie.
     for (let at = 0; at < ringReadsMax; at += 1) this.#queues[wordAt("sqArray") + at] = at;
-    this.#watch = koffi.node.poll(fd, { readable: true }, () => this.#complete());
+    // Node.js runs no ticks or promises after a callback from koffi, but does after an immediate.
+    const completeSoon = () => setImmediate(() => this.#complete());
+    this.#watch = koffi.node.poll(fd, { readable: true }, completeSoon);
     this.#watch.unref();
   }
 

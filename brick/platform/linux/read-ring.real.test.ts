@@ -69,3 +69,12 @@ test("ENDISK_IO_URING=off keeps a process from using io_uring", withRing, (t) =>
   t.after(() => delete process.env.ENDISK_IO_URING);
   assert.equal(ReadRing.open(), null);
 });
+
+test("what waits for a read goes on without another event", withRing, async (t) => {
+  const { fd } = fileWithContent(t, 0);
+  let wasWoken = false;
+  const timer = setInterval(() => (wasWoken = true), 10_000);
+  t.after(() => clearInterval(timer));
+  for (let count = 0; count < 100 && !wasWoken; count += 1) await read(fd, 0, 100);
+  assert.equal(wasWoken, false);
+});
