@@ -1,8 +1,8 @@
-import { readFileSync } from "node:fs";
 import { withoutInlineComments } from "../../../brick/backup/inline-comments.ts";
 import { readPrivateFile, secretText } from "../../../control/api/api-secret-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { credentialsIn, type S3Credentials } from "./s3-credentials.ts";
+import { readStandardInput } from "./standard-input-io.ts";
 
 /** Reads the secrets of other services from files that only their owner can read. */
 
@@ -44,7 +44,8 @@ export function readSecretLine(option: string, path: string): string {
 
 /** The path "-" is standard input, which is the way into a container. */
 export function readSecrets(option: string, path: string): string {
-  const text = path === "-" ? secretText(readFileSync(0), "standard input") : readPrivateFile(path);
+  const text =
+    path === "-" ? secretText(readStandardInput(), "standard input") : readPrivateFile(path);
   if (text === null) throw new UsageError(`${option} ${path} does not exist`);
   return text;
 }

@@ -5,7 +5,7 @@ import type { AdminReply } from "../../../control/api/api.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import type { DryRun } from "../../../control/api/dry-run/dry-run.ts";
 import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
-import { askLine } from "../client/ask-line-io.ts";
+import { askLine } from "../client/standard-input-io.ts";
 import { clusterOptionsHeading, commandsUnder, fullName } from "../command-line/help.ts";
 
 /**

@@ -10,7 +10,7 @@ import { checkJoin } from "../../../control/api/client/join-client-io.ts";
 import { whyUnreached } from "../../../control/api/client/unreached.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
 import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
-import { askLine } from "../client/ask-line-io.ts";
+import { askLine } from "../client/standard-input-io.ts";
 import { apiPortDefault, outerHosts, UsageError } from "../command-line/options.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { requireFree } from "../data-folder/free-address-io.ts";

@@ -1,7 +1,7 @@
 import fs from "node:fs";
 import { join } from "node:path";
 import { secretFolderOf } from "../../../control/api/api-secret-io.ts";
-import { askLine } from "../client/ask-line-io.ts";
+import { askLine } from "../client/standard-input-io.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
 import { ifReadable, keyFolderFor, packageKeysRoot } from "../keys/key-folder-io.ts";
 import { installKeys, isSealed, lockedError, unlockFolder } from "../keys/locked-folder-io.ts";

@@ -13,8 +13,8 @@ import {
 } from "../../../../control/state/backups/backup-schema.ts";
 import { recoveryKey } from "../../../../control/state/values.ts";
 import { exitCode } from "../../../exit-codes.ts";
-import { askLine } from "../../client/ask-line-io.ts";
 import { NewRecoveryFile, readRecoveryFile } from "../../client/recovery-file-io.ts";
+import { askLine } from "../../client/standard-input-io.ts";
 import {
   dependsOnOneServer,
   readAccessTokens,

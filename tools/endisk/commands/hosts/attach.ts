@@ -7,8 +7,8 @@ import { CommandError, exitCode } from "../../../exit-codes.ts";
 import type { Attached } from "../../../linux/attach/attach-volume-io.ts";
 import type { HostMachine } from "../../../linux/attach/host-machine-io.ts";
 import { runProgram } from "../../../linux/run-program-io.ts";
-import { askLine } from "../../client/ask-line-io.ts";
 import { bricksHere, findCluster } from "../../client/find-cluster-io.ts";
+import { askLine } from "../../client/standard-input-io.ts";
 import {
   addressHere,
   addressSchema,

@@ -87,7 +87,8 @@ async function writeToken(options: TokenOptions): Promise<void> {
 async function add(given: string, options: AdminOptions & { tokenFile?: string }): Promise<void> {
   const name = parseOption("NAME", given, siteName);
   if (options.tokenFile === undefined) throw new UsageError("--token-file FILE is missing");
-  const token = readFileSync(options.tokenFile === "-" ? 0 : options.tokenFile, "utf8");
+  const { tokenFile } = options;
+  const token = (tokenFile === "-" ? readStandardInput() : readFileSync(tokenFile)).toString();
   const site = await ask(options, "POST /v1/sites", { name, token });
   const where = site.addresses.join(", ");
   print(options, site, () => `paired with site ${name} at ${where}; the token is worthless now`);
