@@ -72,14 +72,8 @@ test("the default budget follows the capacity, as far as the machine has the mem
 
 test("the memory budget sets V8's heap flags and the allocator's trim threshold", () => {
   const { nodeFlags, environment } = memoryRuntime(256 * MiB);
-  assert.deepEqual(nodeFlags, [
-    "--max-old-space-size=1024",
-    "--max-semi-space-size=8",
-  ]);
+  assert.deepEqual(nodeFlags, ["--max-old-space-size=1024", "--max-semi-space-size=8"]);
   assert.equal(environment.MALLOC_TRIM_THRESHOLD_, String(4 * MiB));
   const { nodeFlags: ofMuch } = memoryRuntime(4 * GiB);
-  assert.deepEqual(ofMuch, [
-    "--max-old-space-size=4096",
-    "--max-semi-space-size=16",
-  ]);
+  assert.deepEqual(ofMuch, ["--max-old-space-size=4096", "--max-semi-space-size=16"]);
 });

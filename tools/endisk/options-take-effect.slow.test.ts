@@ -43,7 +43,7 @@ const standIns: Record<string, Record<string, StandIn>> = {
       return recorded(reply)(route, fields, data, api);
     },
   },
-  "client/ask-line-io.ts": { askLine: () => key("Q") },
+  "client/standard-input-io.ts": { askLine: () => key("Q") },
   "transfer/import-io.ts": { importImage: recorded(({ ask }) => ask("POST /v1/volumes")) },
   "transfer/export-io.ts": { exportImage: recorded(({ ask }) => ask("POST /v1/volumes")) },
   "client/restore-file-io.ts": {

@@ -72,7 +72,7 @@ function isThere(left: WeakRef<object>): boolean {
   return left.deref() !== undefined;
 }
 
+/** Blocks without allocating, so that V8 has no reason of its own to collect garbage. */
 function work(forMs: number): void {
-  const end = performance.now() + forMs;
-  while (performance.now() < end);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs);
 }
