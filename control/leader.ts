@@ -317,6 +317,7 @@ export class Leadership {
     if (this.#isReviewDue(state)) this.#review(state);
     void this.#changeVoters();
     this.#handOver(state);
+    if (this.#impairments.mustLeaderResign) this.#deps.raft().resign();
   }
 
   async #judgeBricks(state: ClusterState): Promise<void> {

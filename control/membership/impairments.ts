@@ -13,7 +13,7 @@ import type { CommandOf } from "../state/commands.ts";
 import type { Keepalive } from "./keepalive.ts";
 import { blameForLinks } from "./link-blame.ts";
 import { type BrickTracker, heldFor } from "./membership.ts";
-import { isNeeded } from "./needed-bricks.ts";
+import { isNeeded, isVoteNeeded } from "./needed-bricks.ts";
 
 /**
  * A lease shows only that a process runs, and takes two seconds to expire. Writes need not wait
@@ -50,6 +50,8 @@ const handOverAfterMs = 2500;
 const doubtMsMax = 6000;
 /** A leader so new does not hand over for that. All links may be bad, and somebody must decide. */
 const newLeaderMs = 10_000;
+/** A leader that is blamed for its links has this long for one try to hand over. */
+const resignAfterMs = 1500;
 
 /** The impairments for which a brick is kept down, and the refusal that it gets. */
 const refusals: Partial<Record<Impairment, { code: string; why: string }>> = {
@@ -74,6 +76,12 @@ interface Verdict {
 export class Impairments {
   /** The leader is impaired itself, or its own links may be why it does not hear a brick. */
   isLeaderUnfit = false;
+  /**
+   * The leader's links are bad, and the other voters can elect another. A handover may never
+   * succeed, because the successor must first catch up over those links.
+   */
+  mustLeaderResign = false;
+  readonly #replaceableSinceMs = new Map<BrickNumber, number>();
   readonly #tracker: BrickTracker;
   readonly #hints: LinkHints;
   /** The newest keepalives. The tracker lacks those that were refused. */
@@ -123,6 +131,10 @@ export class Impairments {
     this.isLeaderUnfit =
       verdicts.some(({ brick, impairment }) => brick.number === self.brick && impairment) ||
       (isCutOff && nowMs - sinceMs >= newLeaderMs);
+    const isReplaceable =
+      blamed.has(self.brick) && !isVoteNeeded(state, self.brick, new Set(blamed.keys()));
+    this.mustLeaderResign =
+      heldFor(this.#replaceableSinceMs, self.brick, isReplaceable, nowMs) >= resignAfterMs;
     return verdicts.flatMap(({ brick, impairment }) => {
       const { number, boot, impairment: before = null } = brick;
       const isNews = impairment !== before && (isReachable(brick) || blamed.has(number));

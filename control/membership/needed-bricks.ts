@@ -17,11 +17,23 @@ export function isNeeded(
   number: BrickNumber,
   gone: ReadonlySet<BrickNumber>,
 ): boolean {
+  if (isVoteNeeded(state, number, gone)) return true;
   const stays = (other: BrickNumber) =>
     other !== number && !gone.has(other) && isReachable(state.bricks[other]);
-  const voters = Object.values(state.bricks).flatMap((it) => (it.voter ? it.number : []));
-  if (voters.includes(number) && 2 * voters.filter(stays).length <= voters.length) return true;
   return state.shards.some((shard) => holdsReplica(shard, number) && !isServedBy(shard, stays));
+}
+
+/** Whether this brick's vote makes the quorum. The bricks in `gone` count as down. */
+export function isVoteNeeded(
+  state: ClusterState,
+  number: BrickNumber,
+  gone: ReadonlySet<BrickNumber>,
+): boolean {
+  const voters = Object.values(state.bricks).filter(({ voter }) => voter);
+  const left = voters.filter(
+    (it) => it.number !== number && !gone.has(it.number) && isReachable(it),
+  );
+  return voters.some((it) => it.number === number) && 2 * left.length <= voters.length;
 }
 
 /** The impaired bricks that are down with data of which no running brick has a copy, if any. */

@@ -203,6 +203,10 @@ export class RaftNode {
     this.#handleEvent({ type: "transferLeadership", to });
   }
 
+  resign(): void {
+    this.#handleEvent({ type: "resign" });
+  }
+
   /** Makes this server the only voter. Its log must have no damaged entries. */
   force(configuration: Configuration): void {
     this.#handleEvent({ type: "force", configuration });
@@ -525,6 +529,7 @@ export function openRaft({
       members: () => node.status().configuration,
       change: async (change) => (await node.changeMembership(change)).ok,
       transferLeadership: (to) => node.transferLeadership(to),
+      resign: () => node.resign(),
       logEnd: () => {
         const { lastTerm, lastIndex, holes } = node.status();
         return { lastTerm, lastIndex, isWhole: holes === 0 };

@@ -95,7 +95,11 @@ function injectFault(cluster: Cluster, world: World, at: number): void {
   else if (dice < 94 && leader !== null && !world.loses) {
     changeMembers(cluster, chance, leader, brick);
   } else if (leader !== null) {
-    cluster.give(leader.brick, { type: "transferLeadership", to: brick });
+    const isSelf = brick === leader.brick;
+    cluster.give(
+      leader.brick,
+      isSelf ? { type: "resign" } : { type: "transferLeadership", to: brick },
+    );
   }
 }
 

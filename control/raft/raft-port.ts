@@ -17,6 +17,8 @@ export interface RaftPort {
   members(): Configuration;
   change(change: MembershipChange): Promise<boolean>;
   transferLeadership(to: BrickNumber): void;
+  /** Steps down without a successor, unless this brick has done so lately (transfer.ts). */
+  resign(): void;
   logEnd(): LogEnd;
   /** On the leader: the last committed index that all these bricks have in their logs. */
   storedIndex(bricks: ReadonlySet<BrickNumber>): number;

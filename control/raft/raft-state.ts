@@ -46,6 +46,8 @@ export interface Raft {
   electionDeadlineMs: number;
   /** When the last message from the current leader arrived. */
   leaderHeardMs: number;
+  /** After it has resigned, this server's election timeout begins no sooner than this. */
+  abstainsUntilMs: number;
   repairAtMs: number;
   /** A snapshot that is being received in chunks. */
   incoming: IncomingSnapshot | null;
@@ -155,6 +157,7 @@ export function createRaft(options: RaftOptions): Raft {
     agreedIndex: 0,
     electionDeadlineMs: 0,
     leaderHeardMs: Number.NEGATIVE_INFINITY,
+    abstainsUntilMs: Number.NEGATIVE_INFINITY,
     repairAtMs: nowMs,
     incoming: null,
     outbox: openOutbox(log.baseIndex + entries.length),
@@ -214,6 +217,6 @@ export function mayCampaign(raft: Raft): boolean {
 /** Picks a random timeout, so that split votes are rare (§5.2). The seed makes it repeatable. */
 export function resetElectionTimer(raft: Raft): void {
   const { electionTimeoutMsMin, electionTimeoutMsMax } = raft.timing;
-  raft.electionDeadlineMs =
-    raft.nowMs + raft.prng.between(electionTimeoutMsMin, electionTimeoutMsMax);
+  const fromMs = Math.max(raft.nowMs, raft.abstainsUntilMs);
+  raft.electionDeadlineMs = fromMs + raft.prng.between(electionTimeoutMsMin, electionTimeoutMsMax);
 }

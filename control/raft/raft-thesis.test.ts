@@ -218,6 +218,17 @@ test("Membership: learners never stand for election, but vote when asked", () =>
   assert.deepEqual(server.replies(), [{ type: "voteReply", term: 2, granted: true }]);
 });
 
+test("A leader that resigns abstains for a while, and stays if it is elected again", () => {
+  const server = new Server({});
+  server.lead();
+  server.give({ type: "resign" });
+  server.wait(4 * timing.electionTimeoutMsMax);
+  assert.equal(server.raft.role.name, "follower");
+  server.lead();
+  server.give({ type: "resign" });
+  assert.equal(server.raft.role.name, "leader");
+});
+
 test("Transfer: proposals are refused until the target takes over or the transfer times out", () => {
   const server = new Server({});
   server.lead();

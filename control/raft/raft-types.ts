@@ -214,6 +214,8 @@ export type RaftEvent =
   /** Makes this server the only voter (force.ts). */
   | { readonly type: "force"; readonly configuration: Configuration }
   | { readonly type: "transferLeadership"; readonly to: BrickNumber }
+  /** A leader steps down without a successor (transfer.ts). */
+  | { readonly type: "resign" }
   /** Delivers a snapshot of the state machine, taken after it applied the entry `index`. */
   | { readonly type: "snapshotMade"; readonly index: number; readonly data: Buffer };
 

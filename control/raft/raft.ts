@@ -73,6 +73,9 @@ function takeEvent(raft: Raft, event: RaftEvent): void {
     case "transferLeadership":
       transfer.takeTransfer(raft, event.to);
       return;
+    case "resign":
+      transfer.takeResign(raft);
+      return;
     case "snapshotMade":
       snapshot.takeSnapshotMade(raft, event.index, event.data);
       return;

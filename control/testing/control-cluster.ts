@@ -149,6 +149,8 @@ class OracleNode implements RaftPort {
 
   transferLeadership(): void {}
 
+  resign(): void {}
+
   /** This fake Raft has no per-brick log, so it does not support forcing a quorum. */
   logEnd = () => ({ lastTerm: 0, lastIndex: 0, isWhole: false });
   storedIndex = () => 0;

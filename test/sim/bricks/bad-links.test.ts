@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { closedPortsOf } from "../../../brick/cluster/closed-ports.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
+import { decodeRaftMessage } from "../../../control/raft/raft-messages.ts";
 import { redirectBrick } from "../../../control/state/hosts/access.ts";
+import { messageType } from "../../formats/message-table.ts";
 import { assertBelow, useFor } from "../handover/scene.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { spoilLinks } from "../testing/bad-links.ts";
@@ -44,6 +46,25 @@ test("a leader with bad links hands over, and marks no sound brick down", async 
     assertBelow(await useFor(cluster, 2, 12_000, true), 15_000, ways);
     await cluster.until(() => cluster.raftLeader !== 1 && cluster.isDown(1), 3000);
     assert.deepEqual(absencesOf(cluster).slice(1), before.slice(1), ways);
+  }
+});
+
+test("a leader with lossy links is replaced although every handover fails", async () => {
+  for (const bricks of [3, 5]) {
+    const cluster = await SimCluster.start({ bricks, shardCount: 1 });
+    const sick = cluster.raftLeader;
+    const sound = cluster.otherThan(sick);
+    // Heartbeats still pass. A successor that never catches up is never told to campaign.
+    spoilLinks(cluster, sick, { packetLoss: 0.05 }, 60_000);
+    cluster.world.network.filter = (_from, _to, { type, body }) => {
+      if (type !== messageType.raft) return true;
+      const decoded = decodeRaftMessage(Buffer.concat(body as Buffer[]));
+      return !decoded.ok || decoded.message.type !== "timeoutNow";
+    };
+    const { control } = cluster.node(sound);
+    await cluster.until(() => ![0, sick].includes(control.leader()), 10_000);
+    await untilProblems(cluster, sound, ["network_faulty"], 5000);
+    assertBelow(await useFor(cluster, sound, 1000, true), 5000);
   }
 });
 
