@@ -7,6 +7,7 @@ import { isLoopback } from "../../../../control/state/hosts/access.ts";
 import { projectName, siteName, volumeName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { NewFile } from "../../../linux/held-name-io.ts";
+import { readStandardInput } from "../../client/standard-input-io.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { withExamples } from "../../command-line/help.ts";
 import {
