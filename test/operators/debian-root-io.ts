@@ -10,7 +10,11 @@ import { cacheFolder } from "../tiers/tiers.ts";
  * user's cache folder, under a name that follows from its packages. Nothing changes it afterwards.
  */
 
-const basePackages = ["systemd", "systemd-sysv", "dbus", "iproute2", "nftables", "procps", "curl"];
+const basePackages = [
+  ...["systemd", "systemd-sysv", "dbus", "iproute2", "nftables", "procps", "curl"],
+  // Node.js needs it, and the machines have no mirror from which apt could fetch it.
+  "libatomic1",
+];
 
 /** Runs under a lock. Its arguments are the root's path, and then those of mmdebstrap. */
 const buildScript = `
