@@ -7,7 +7,7 @@ import { alignUp, batchAlignBytes, batchHeaderBytes, recordBytesInBatch } from "
 import type { CommitPace, Urgency } from "./commit-pace.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import type { Segments } from "./segments.ts";
-import { type SideWrite, writeBeside } from "./side-writes.ts";
+import { type SideWrite, writeSharingFlush } from "./side-writes.ts";
 import type { Claim } from "./space-claims.ts";
 
 const slowFlushMs = 500;
@@ -328,7 +328,7 @@ export class Log {
     };
     const sideWrites = written.flatMap(({ sideWrite }) => sideWrite ?? []);
     if (sideWrites.length === 0) await writeBatch();
-    else await writeBeside(this.#files, sideWrites, writeBatch);
+    else await writeSharingFlush(clock, this.#files, sideWrites, writeBatch);
     for (const { alongside } of written) if (alongside !== undefined) await alongside;
     const flushMs = clock.nowMs() - startMs;
     this.flushLatency.observe(flushMs);

@@ -1,5 +1,8 @@
-import type { DiskFile } from "../platform/platform.ts";
+import type { Clock, DiskFile } from "../platform/platform.ts";
 import type { SegmentFiles } from "./segment-files.ts";
+
+/** A sound disk takes the most slots that are written at a time, 4 MiB, well within this time. */
+const cachedMsMax = 100;
 
 /** Bytes for neighbouring slots, which a record of the log names. */
 export interface SideWrite {
@@ -37,4 +40,31 @@ export async function writeBeside(
     return files.change(segment, writeAndSync, { passing: true });
   });
   await Promise.all(changes);
+}
+
+/**
+ * Writes the slots, then the batch, and then syncs the slots, so that one flush serves all. On a
+ * disk that is slow for every call, these steps would add up. So if the first is late, the slots
+ * and the batch go on side by side.
+ */
+export async function writeSharingFlush(
+  clock: Clock,
+  files: SegmentFiles,
+  writes: readonly SideWrite[],
+  writeBatch: () => Promise<void>,
+): Promise<void> {
+  const batchMayBegin = Promise.withResolvers<void>();
+  const batch = batchMayBegin.promise.then(writeBatch);
+  let isLate = false;
+  const timer = clock.after(cachedMsMax, () => {
+    isLate = true;
+    batchMayBegin.resolve();
+  });
+  const slots = writeBeside(files, writes, async () => {
+    if (isLate) return;
+    timer.cancel();
+    batchMayBegin.resolve();
+    await batch;
+  });
+  await Promise.all([slots, batch]);
 }

@@ -42,17 +42,9 @@ export const slotMutants: readonly Mutant[] = [
     },
     {
       name: "slots: a shared commit ends with the flush of the log",
-      file: "brick/log/log.ts",
-      text: "await writeBeside(this.#files, sideWrites, writeBatch);",
-      instead:
-        "await new Promise((end) => writeBeside(this.#files, sideWrites, () => writeBatch().then(end)));",
-      scenario: "no power cut loses a chunk whose slot shares the flush of its commit",
-    },
-    {
-      name: "slots: a shared commit does not wait for its batch",
       file: "brick/log/side-writes.ts",
-      text: "await maySync;",
-      instead: "",
+      text: "await Promise.all([slots, batch]);",
+      instead: "await batch;",
       scenario: "no power cut loses a chunk whose slot shares the flush of its commit",
     },
     {
@@ -111,6 +103,13 @@ export const slotMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("brick/store/slots/slots.test.ts", [
+    {
+      name: "slots: a shared commit does not wait for its batch",
+      file: "brick/log/side-writes.ts",
+      text: "await Promise.all([slots, batch]);",
+      instead: "await slots;",
+      scenario: "where even writes are slow, neither slots nor batch wait for the other",
+    },
     {
       name: "slots: the salt of the log follows from the brick's uuid",
       file: "brick/store/store-open.ts",

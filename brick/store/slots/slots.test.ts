@@ -291,10 +291,16 @@ async function slowScene(): Promise<Scene> {
   return scene;
 }
 
+/** The calls to the log's files, such as "sync slots". */
+function callsSince({ events }: TracePlatform, eventCount: number): string[] {
+  return events
+    .slice(eventCount)
+    .flatMap((event) => ("path" in event ? `${event.type} ${event.path.slice(4, -9)}` : []));
+}
+
 test("where flushes are slow, a commit writes its slots before it flushes anything", async () => {
   const scene = await slowScene();
-  const { events } = scene.platform;
-  const before = events.length;
+  const before = scene.platform.events.length;
   const goOn = scene.hold(/write log.slots/);
   const first = scene.put([2]);
   await turns();
@@ -302,11 +308,32 @@ test("where flushes are slow, a commit writes its slots before it flushes anythi
   await turns().then(turns);
   goOn();
   await Promise.all([first, ...others]);
-  const calls = events
-    .slice(before)
-    .flatMap((event) => ("path" in event ? `${event.type} ${event.path.slice(4, -9)}` : []));
+  const calls = callsSince(scene.platform, before);
   const ending = ["write segment", "sync segment", "sync slots"];
   assert.deepEqual(calls, ["write slots", ...ending, "write slots", "write slots", ...ending]);
+});
+
+test("where even writes are slow, neither slots nor batch wait for the other", async () => {
+  for (const first of ["segment", "slots"]) {
+    const scene = await slowScene();
+    const { platform, store } = scene;
+    const before = platform.events.length;
+    let goOn = scene.hold(/write log.slots/);
+    const putting = scene.put([2]);
+    await turns();
+    if (first === "slots") {
+      const endSlotWrite = goOn;
+      goOn = scene.hold(/write log.segment/);
+      platform.fireTimers();
+      endSlotWrite();
+    } else platform.fireTimers();
+    await turns().then(turns);
+    assert.equal(callsSince(platform, before).at(-1), `sync ${first}`);
+    assert.equal(store.chunks.has(keyOf(2)), false);
+    goOn();
+    await putting;
+    assert.deepEqual(await (await Scene.open(scene.image())).stored(), [1, 2]);
+  }
 });
 
 test("a slot that shares a commit and finds no space is written again before its answer", async () => {
