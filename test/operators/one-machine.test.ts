@@ -146,8 +146,9 @@ class Pauses {
     this.take();
   }
 
+  /** Only pauses are promised, not a rate: writes go at the pace of a slow disk that they need. */
   async #progress(): Promise<void> {
-    const moved = await Promise.all(this.#hosts.map((host) => host.progress(100, failureMs)));
+    const moved = await Promise.all(this.#hosts.map((host) => host.progress(100)));
     assert.ok(moved.every(Boolean), JSON.stringify(this.#hosts.map(({ report }) => report)));
   }
 }
