@@ -53,7 +53,7 @@ async function goThrough(machines: ThreeMachines, failure: MachineFailure, t: Te
   const { cluster, hosts } = machines;
   await untilWell(machines);
   const { victim, survivors, portals } = await assignRoles(machines, failure);
-  const pauses = new Pauses(machines);
+  const pauses = new Pauses(machines, failure);
   const repairedBefore = await repairedBytes(machines);
   await pauses.startHosts();
 
@@ -118,9 +118,12 @@ async function assignRoles({ cluster, dataBricks, hosts }: ThreeMachines, failur
 class Pauses {
   longestMs = 0;
   readonly #hosts: ThreeMachines["hosts"];
+  readonly #progressMsMax: number;
 
-  constructor({ hosts }: ThreeMachines) {
+  constructor({ hosts }: ThreeMachines, { problem }: MachineFailure) {
     this.#hosts = hosts;
+    // Writes go at the pace of a slow disk whose copy they need: about five commands a second.
+    this.#progressMsMax = problem === "disk_slow" ? 3 * failureMs : failureMs;
   }
 
   take(): void {
@@ -146,9 +149,10 @@ class Pauses {
     this.take();
   }
 
-  /** Only pauses are promised, not a rate: writes go at the pace of a slow disk that they need. */
   async #progress(): Promise<void> {
-    const moved = await Promise.all(this.#hosts.map((host) => host.progress(100)));
+    const moved = await Promise.all(
+      this.#hosts.map((host) => host.progress(100, this.#progressMsMax)),
+    );
     assert.ok(moved.every(Boolean), JSON.stringify(this.#hosts.map(({ report }) => report)));
   }
 }
