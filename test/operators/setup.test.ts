@@ -198,7 +198,7 @@ test("if a dies, b writes, b dies and a returns, the volume waits and status say
     return health?.state === "critical" && /^Bricks 3, 4 on b are down/.test(health.headline);
   });
   const { stdout } = await a.run("endisk", ["status"]);
-  assert.match(stdout.replace(/\s+/g, " "), /some data cannot be reached/);
+  assert.match(stdout.replace(/\s+/g, " "), /no complete replica is running.*has missed writes/);
   assert.doesNotMatch(stdout, /Your data is safe/);
   assert.equal(await diskIo(a, "read -P 9 0 8M", 10_000), false);
   await b.start();
