@@ -72,7 +72,9 @@ test("run again, it upgrades the rest, and the old build is deleted", async () =
   await b.sh(": >/etc/endisk/endisk.conf; systemctl start endisk-brick@srv-disk2");
   await a.sh("until endisk brick show 3 --json | grep -q installedBuild; do sleep 1; done");
   assert.deepEqual(await Promise.all(machines.map(buildCount)), [2, 1, 2]);
-  assert.equal(await a.sh("endisk upgrade", patient), `${buildVersion} runs on bricks 1, 2, 3, 4`);
+  const [result, advice] = (await a.sh("endisk upgrade", patient)).split("\n");
+  assert.equal(result, `${buildVersion} runs on bricks 1, 2, 3, 4`);
+  assert.match(advice!, /^`endisk upgrade --finish` turns its new features on/);
   assert.deepEqual(await overview(), ["a new 2", "b new 2", "b new 2", "c new 2"]);
   assert.deepEqual(await Promise.all(machines.map(buildCount)), [1, 1, 1]);
   assert.match(await a.sh("endisk upgrade"), /^no brick had to restart/);
@@ -88,7 +90,7 @@ test("one machine goes back to the older package", async () => {
 test("once the upgrade is finished, no data disk has a key", async () => {
   await b.install(newPackage);
   await b.sh("endisk upgrade", patient);
-  const said = await a.sh("script -qec 'endisk upgrade --finish' /dev/null");
+  const said = await a.sh("echo y | script -qec 'endisk upgrade --finish' /dev/null");
   assert.ok(said.includes(await c.sh("endisk secret recovery-key")), said);
   for (const machine of machines) {
     await machine.sh("while ls /srv/*/master.key; do sleep 1; done", patient);
