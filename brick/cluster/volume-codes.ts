@@ -60,17 +60,22 @@ export function mayBeConverted(form: ColdForm): boolean {
   return changesForm(form) || form.coldAtMs !== undefined;
 }
 
+/** How many fragments of one chunk a failure domain may have. */
+function domainFragmentsMax({ copies }: Code): number {
+  return Math.max(1, copies - 1);
+}
+
 /** Whether `brick` may have a fragment of a chunk whose other fragments are on `others`. */
 export function mayTakeFragment(
   state: ClusterState,
-  { copies }: Code,
+  code: Code,
   others: readonly BrickNumber[],
   brick: BrickNumber,
 ): boolean {
   if (others.includes(brick)) return false;
   const { of } = domainsOf(state);
   const beside = others.filter((other) => stays(state, other) && of(other) === of(brick));
-  return beside.length < Math.max(1, copies - 1);
+  return beside.length < domainFragmentsMax(code);
 }
 
 /**
@@ -132,12 +137,12 @@ export function codeObstacle(state: ClusterState, code: Code): string | null {
   const width = widthOf(code);
   const needs = `code ${codeName(code)} needs ${width} bricks`;
   if (bricks.length < width) return `${needs}, not ${bricks.length}`;
-  const taken: BrickNumber[] = [];
-  for (const { number } of bricks) {
-    if (taken.length < width && mayTakeFragment(state, code, taken, number)) taken.push(number);
-  }
-  if (taken.length === width) return null;
-  return `${needs} with at most ${code.copies - 1} in any failure domain, and the ${domainsOf(state).count} failure domains offer ${taken.length}`;
+  const { of, count } = domainsOf(state);
+  const offered = Map.groupBy(bricks, ({ number }) => of(number))
+    .values()
+    .reduce((sum, { length }) => sum + Math.min(length, domainFragmentsMax(code)), 0);
+  if (offered >= width) return null;
+  return `${needs} with at most ${code.copies - 1} in any failure domain, and the ${count} failure domains offer ${offered}`;
 }
 
 /** The code and compression that a restored or mirrored volume takes over from its original. */

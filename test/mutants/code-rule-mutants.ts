@@ -39,8 +39,8 @@ export const codeRuleMutants: readonly Mutant[] = [
     {
       name: "one failure domain gets m + 1 fragments",
       file: "brick/cluster/volume-codes.ts",
-      text: "beside.length < Math.max(1, copies - 1)",
-      instead: "beside.length < copies",
+      text: "return Math.max(1, copies - 1);",
+      instead: "return copies;",
       scenario:
         "fragments lie on different bricks, at most m in a failure domain, and stay where they are",
     },

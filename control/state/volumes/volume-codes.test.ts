@@ -43,6 +43,20 @@ test("a code that the bricks or the failure domains cannot carry is refused with
   for (const machines of ["aabbcc", "aaaaaa"]) clusterOn(machines).ok(protect(fourTwo));
 });
 
+test("a brick that is being rebuilt lets its failure domain carry no more fragments", () => {
+  const rebuilding = (machines: string) => {
+    const cluster = clusterOn(machines);
+    cluster.down(2);
+    cluster.ok({ type: "beginRebuild", number: 2 });
+    return cluster;
+  };
+  assert.match(refusalOf(rebuilding("aaabbc"), protect(fourTwo)), /failure domains offer 5/);
+  const cluster = rebuilding("aaabbcc");
+  cluster.ok(protect(fourTwo));
+  const drain = { type: "drainBrick", number: 7, drain: true } as const;
+  assert.match(refusalOf(cluster, drain), /volume red .* failure domains offer 5/);
+});
+
 test("the parity of a code follows the copies, and a code excludes a pinned copy", () => {
   const cluster = clusterOn("abcdef");
   cluster.ok(protect(fourTwo));
