@@ -138,9 +138,9 @@ export function codeObstacle(state: ClusterState, code: Code): string | null {
   const needs = `code ${codeName(code)} needs ${width} bricks`;
   if (bricks.length < width) return `${needs}, not ${bricks.length}`;
   const { of, count } = domainsOf(state);
-  const offered = Map.groupBy(bricks, ({ number }) => of(number))
-    .values()
-    .reduce((sum, { length }) => sum + Math.min(length, domainFragmentsMax(code)), 0);
+  const domains = [...Map.groupBy(bricks, ({ number }) => of(number)).values()];
+  const most = domainFragmentsMax(code);
+  const offered = domains.reduce((sum, { length }) => sum + Math.min(length, most), 0);
   if (offered >= width) return null;
   return `${needs} with at most ${code.copies - 1} in any failure domain, and the ${count} failure domains offer ${offered}`;
 }
