@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { runInNewContext } from "node:vm";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { collectWhenIdle, idleLooksToTrim, lookEveryMs, trimNearBudget } from "./unused-memory.ts";
 
@@ -63,8 +64,13 @@ function everySixteenth(): Buffer[] {
   return blocks.filter((_, at) => at % 16 === 0);
 }
 
+/** The object is old, and no collection is under way, so only the next full one frees it. */
 function leaveGarbage(): WeakRef<object> {
-  return new WeakRef(new Map());
+  const object = new Map();
+  const collect = runInNewContext("gc") as () => void;
+  collect();
+  collect();
+  return new WeakRef(object);
 }
 
 /** A separate function, because the test's stack frame would keep the object alive. */
