@@ -42,6 +42,9 @@ const levelOf = {
   datedProjects: 2,
   watchedStores: 2,
   keptCopies: 2,
+  recipes: 2,
+  passedOnCopies: 2,
+  writeRounds: 2,
 } as const;
 
 export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {
