@@ -146,7 +146,7 @@ function sliceResult(read: SliceRead, { withOutboard }: SliceRequest): SliceResu
   return { status: getStatus.found, outboard: withOutboard ? outboard : null, bytes };
 }
 
-function statusOfPut(result: PutResult): PutStatus {
+export function statusOfPut(result: PutResult): PutStatus {
   if (result.ok) return result.deduplicated ? putStatus.deduplicated : putStatus.stored;
   const statuses = {
     no_space: putStatus.noSpace,

@@ -30,6 +30,7 @@ export const problemTable = {
   disk_failing: ["warning", "SMART says that a disk under a brick is failing."],
   disk_worn: ["warning", "An SSD under a brick has used 90 % of its rated endurance."],
   chunks_damaged: ["warning", "A brick has found damaged data, and searches for good copies."],
+  chunks_differ: ["warning", "Bricks have made different chunks from the same data: bad memory."],
   damage_unhealed: ["warning", "A brick searches for chunks that damage may have cost."],
   log_damaged: ["warning", "A brick's log is damaged; what it lost may not be restored yet."],
   older_copy: ["warning", "A brick runs on an older copy of its folder, and needs repair."],

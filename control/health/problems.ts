@@ -11,6 +11,7 @@ import { classProblems, diskProblems, sickDiskProblems } from "./bricks/disk-pro
 import { domainProblems } from "./bricks/domain-problems.ts";
 import { linkProblems } from "./bricks/link-problems.ts";
 import { memoryProblems } from "./bricks/memory-problems.ts";
+import { miscalculationProblems } from "./bricks/miscalculation-problems.ts";
 import { secretProblems } from "./bricks/secret-problems.ts";
 import { starvationProblems } from "./bricks/starvation-problems.ts";
 import { voterProblems } from "./bricks/voter-problems.ts";
@@ -38,6 +39,7 @@ type Check = (facts: HealthInput) => Finding[];
 const checks: readonly Check[] = [
   lossProblems,
   starvationProblems,
+  miscalculationProblems,
   linkProblems,
   sickDiskProblems,
   absenceProblems,

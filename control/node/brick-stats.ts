@@ -137,6 +137,8 @@ const statsSchema = z.object({
   keysFault: z.string().max(keysFaultLengthMax).optional(),
   /** Its disk needs the recovery key on another machine, and it has shown that key to nobody. */
   isRecoveryKeyUnseen: z.boolean().optional(),
+  /** The bricks that have made different chunks from one recipe of this brick's compaction. */
+  disagreeingBricks: z.array(count).optional(),
   /** The process gets too little CPU time. */
   isStarved: z.boolean(),
   /** The running build, and the wall clock at the time of the report. */
@@ -245,6 +247,7 @@ interface StatsSources {
   readonly lossCheck: { readonly isSuspicious: boolean };
   readonly volumes: { stalledVolumes(nowMs: number): string[] };
   readonly pins: PinnedCopies;
+  readonly compactor: { readonly disagreeingBricks: number[] };
   readonly coder: Pick<Coder, "progress">;
   readonly gc: Pick<Gc, "dataBytes" | "guessedBranches" | "pastSpace">;
   readonly control: Control;
@@ -314,6 +317,7 @@ export function brickStats(node: StatsSources): BrickStats {
     unleasedMs: node.control.unleasedMs(nowMs),
     stalledVolumes: node.volumes.stalledVolumes(nowMs),
     isStarved: node.loopDelay.isStarved,
+    disagreeingBricks: node.compactor.disagreeingBricks,
     disks: node.disks(),
     keysFault: node.keyFiles?.fault?.slice(0, keysFaultLengthMax),
     isRecoveryKeyUnseen: node.keyFiles?.isRecoveryKeyUnseen,

@@ -159,6 +159,21 @@ const binaryExamples: BinaryExamples = {
     ),
     reply: [[["failed", "present", "copied", "later"]]],
   },
+  chunkMake: {
+    request: [
+      [
+        {
+          gcEpoch,
+          recipes: [{ owner, branch: 5, grain: 9, parts: [{ ...extent, firstSector: 0 }] }],
+        },
+      ],
+    ],
+    reply: each(
+      ([0, 1, 2, 3, 4, 255] as const).map((status) => {
+        return { results: [{ status, key }], missing: [{ key: keys[1]!, brick: 11 }] };
+      }),
+    ),
+  },
   chunkMark: {
     request: each(
       (["other", "walk", "recheck"] as const).map((source) => {

@@ -23,6 +23,7 @@ import { mapReplicaMessage } from "../../brick/map/replica/replica-messages.ts";
 import type { MessageRow } from "../../brick/rpc/message.ts";
 import { heartbeatMessage, relayedMessage } from "../../brick/rpc/relay-messages.ts";
 import { chunkCopyMessage } from "../../brick/upkeep/repair/copy-messages.ts";
+import { chunkMakeMessage } from "../../brick/upkeep/rewrite/recipe-messages.ts";
 import {
   unitSettleMessage,
   volumeCutMessage,
@@ -100,6 +101,7 @@ export const brickMessages = {
   chunkGet: chunkGetMessage,
   chunkHas: chunkHasMessage,
   chunkCopy: chunkCopyMessage,
+  chunkMake: chunkMakeMessage,
   chunkMark: chunkMarkMessage,
   chunkRelease: chunkReleaseMessage,
   chunkSlices: chunkSlicesMessage,

@@ -58,13 +58,6 @@ export const compactionMutants: readonly Mutant[] = [
       scenario: shared,
     },
     {
-      name: "compaction: a half-stored chunk is not counted as garbage",
-      file: "brick/volume/chunks/chunk-writer.ts",
-      text: "abandon: () => this.#giveUp(storing)",
-      instead: "abandon: () => this.#end(storing)",
-      scenario: "the copies of a rewrite that never gets its others count as garbage",
-    },
-    {
       name: "compaction: a rewrite counts as a change",
       file: "brick/upkeep/rewrite/rewrite-records.ts",
       text: "{ ...value, extents }",
@@ -78,6 +71,30 @@ export const compactionMutants: readonly Mutant[] = [
       instead: "entry.value.extents.filter(isCovered).slice(0, 0)",
       scenario:
         "a chunk of an origin goes once the volume has covered it, though nothing else moves",
+    },
+  ]),
+  ...inFile("test/sim/upkeep/recipes.test.ts", [
+    {
+      name: "compaction: a holder answers before its new chunk is durable",
+      file: "brick/upkeep/rewrite/chunk-maker.ts",
+      text: "return new Promise((resolve) => {",
+      instead:
+        "return new Promise((resolve) => { resolve({ status: 0, key }); content = Buffer.from(content);",
+      scenario: "the map names a holder's new chunk only once it is durable",
+    },
+    {
+      name: "compaction: the holders' keys are not compared",
+      file: "brick/upkeep/rewrite/recipe-sender.ts",
+      text: "key.equals(first!)",
+      instead: "key.length > 0",
+      scenario: "bricks that make different chunks leave the grain as it is, and status says so",
+    },
+    {
+      name: "compaction: a spare copy is released although its owner is in the map",
+      file: "brick/upkeep/rewrite/recipe-sender.ts",
+      text: "this.#sender.release(brick, [], bytesOf(this.#recipe))",
+      instead: "this.#sender.release(brick, [{ key: _key, owner: this.#recipe.owner }])",
+      scenario: "a slow holder's copy is left to the sweep, since repair may come to list it",
     },
   ]),
   ...inFile("brick/cluster/placement/debt.test.ts", [

@@ -86,14 +86,14 @@ export const protectionMutants: readonly Mutant[] = [
     },
     {
       name: "redundancy: the way back from a code fills the bricks",
-      file: "brick/upkeep/rewrite/grain-rewriter.ts",
+      file: "brick/upkeep/rewrite/new-chunks.ts",
       text: "!isGrowing ||",
       instead: "true ||",
       scenario: "the way back from a code leaves hosts their space, and can be given up",
     },
     {
       name: "uneven: one nearly full brick stops the way back from a code",
-      file: "brick/upkeep/rewrite/grain-rewriter.ts",
+      file: "brick/upkeep/rewrite/new-chunks.ts",
       text: 'mayTake(brickOf(state, brick), "background")',
       instead: 'Object.values(state.bricks).every((it) => mayTake(it, "background"))',
       scenario: "a form that takes more space goes around a nearly full brick",

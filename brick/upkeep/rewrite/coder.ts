@@ -19,12 +19,8 @@ import { addCounts, type CodeCounts } from "./code-counts.ts";
 import { codeGoal, outdatesScans } from "./code-goal.ts";
 import { planCoding } from "./code-plan.ts";
 import { CodeWalk } from "./code-walk.ts";
-import {
-  bricksWithSpaceFor,
-  GrainRewriter,
-  type RewriterDeps,
-  type RewriteTask,
-} from "./grain-rewriter.ts";
+import { GrainRewriter, type RewriterDeps } from "./grain-rewriter.ts";
+import { bricksWithSpaceFor, type RewriteTask } from "./new-chunks.ts";
 import { type RewriteOptions, rewriteOptionsDefault } from "./rewrite-options.ts";
 import { rewriteChunksMax, sourcesReadFor } from "./rewrite-plan.ts";
 import { type GrainInShard, readRecords } from "./rewrite-records.ts";

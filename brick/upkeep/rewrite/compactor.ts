@@ -2,11 +2,6 @@ import { isPastBranch, ownBranch, pastBranch } from "../../cluster/branch-number
 import { Branches } from "../../cluster/branches.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { ClusterDebt } from "../../cluster/placement/debt.ts";
-import {
-  emptiestOrder,
-  localCopyPlacement,
-  repairPlacement,
-} from "../../cluster/placement/placement.ts";
 import { hiddenShareOf, isAnyBrickTight, obeysReleases } from "../../cluster/space/brick-space.ts";
 import { changesForm } from "../../cluster/volume-codes.ts";
 import { preservedWith } from "../../map/replica/grain-records.ts";
@@ -15,22 +10,24 @@ import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { debtOfRecord, mappedInRecord } from "../../map/table/grain-splice.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
-import { type BrickNumber, grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
+import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
+import { ChunkMaker } from "./chunk-maker.ts";
+import { compactionOrder } from "./compaction-place.ts";
 import {
   allowDegradedWrites,
   areReleasable,
   askSharing,
   type CompactionPlan,
-  hasSlack,
   hasSlackFor,
   isDegraded,
   planCompaction,
   redundancyNow,
 } from "./compaction-plan.ts";
 import { type CompactionNeed, CompactionWalk } from "./compaction-walk.ts";
-import { GrainRewriter, type RewriterDeps, type RewriteTask } from "./grain-rewriter.ts";
+import { GrainRewriter, type RewriterDeps } from "./grain-rewriter.ts";
+import type { RewriteTask } from "./new-chunks.ts";
 import { type RewriteOptions, rewriteOptionsDefault } from "./rewrite-options.ts";
 import { sourcesOf } from "./rewrite-plan.ts";
 import { readRecords } from "./rewrite-records.ts";
@@ -61,8 +58,6 @@ const countLastsMs = 100;
 /** A gap of this length between hosts' commands is idle time, as is a shard that is not written. */
 const quietMsMin = 250;
 const unwrittenMsMin = 30_000;
-/** Bricks whose free shares differ by less than this take turns, since their reports lag. */
-const freeShareJitter = 1 / 16;
 
 interface CompactorDeps extends RewriterDeps {
   readonly store: Store;
@@ -96,6 +91,7 @@ interface Compaction extends RewriteTask {
 export class Compactor {
   readonly #deps: CompactorDeps;
   readonly #rewriter: GrainRewriter;
+  readonly #maker: ChunkMaker;
   readonly #branches = new Branches();
   readonly #walkOf: WalkOf<CompactionWalk>;
   #totals: Totals | null = null;
@@ -104,6 +100,7 @@ export class Compactor {
   constructor(deps: CompactorDeps) {
     this.#deps = deps;
     this.#rewriter = new GrainRewriter(deps, "upkeep");
+    this.#maker = new ChunkMaker(deps);
     const { compactAfterMs } = { ...rewriteOptionsDefault, ...deps.options };
     this.#walkOf = deps.walk.add("compaction", {
       newWalk: ({ metadata }) =>
@@ -121,6 +118,10 @@ export class Compactor {
 
   get counters() {
     return this.#rewriter.counters;
+  }
+
+  get disagreeingBricks() {
+    return this.#rewriter.disagreeingBricks;
   }
 
   /** The debt of this primary's shards, over all copies, and what follows from it. */
@@ -173,6 +174,7 @@ export class Compactor {
 
   close(): void {
     this.#rewriter.close();
+    this.#maker.close();
   }
 
   #nowMs(): number {
@@ -343,8 +345,7 @@ export class Compactor {
       walk.pass.isPutOff = true;
       return;
     }
-    const order = this.#orderFor(batch.find(({ plan }) => plan.takesSpace) ?? batch[0]!, mode);
-    const rewrite = () => this.#rewriter.rewrite(batch, order);
+    const rewrite = () => this.#rewriter.rewrite(this.#placed(batch, mode));
     const areDone = await (mode === "review" ? share.run(rewrite) : rewrite());
     for (const [at, { plan }] of batch.entries()) {
       if (areDone[at]) walk.notePaid(plan.debt);
@@ -353,29 +354,16 @@ export class Compactor {
     this.#totalsUntilMs = 0;
   }
 
-  /** All chunks of a batch go to the same bricks, where they lie side by side. */
-  #orderFor({ at, copies, plan }: Compaction, mode: Mode): BrickNumber[] | undefined {
+  /** The grains of a batch share one chance, so that neighbours move together or not at all. */
+  #placed(batch: readonly Compaction[], mode: Mode): RewriteTask[] {
     const state = this.#deps.state();
-    const [source] = plan.sources;
-    if (source === undefined) return undefined;
-    if (plan.takesSpace) {
-      const rankOf = (brick: BrickNumber) => (hasSlack(state.bricks[brick]!) ? 0 : 1);
-      const near = repairPlacement(state, copies).orderNear(source.key, source.holders);
-      return near.toSorted((a, b) => rankOf(a) - rankOf(b));
-    }
-    if (mode === "awaited") return undefined;
-    if (mode === "review") {
+    const chance = this.#deps.platform.prng.unit();
+    const common = { state, debt: this.totals.cluster, isIdle: mode === "review", chance };
+    return batch.map((task) => {
+      const { at, plan, copies } = task;
       const gateway = state.attachments[this.#branches.writerOf(state, at.branch) ?? ""]?.brick;
-      return localCopyPlacement(state, copies, gateway ?? 0).orderNear(source.key);
-    }
-    const { cluster } = this.totals;
-    const { prng } = this.#deps.platform;
-    return emptiestOrder(
-      state,
-      copies,
-      source,
-      (brick) => cluster.freeShareOf(brick) + freeShareJitter * prng.unit(),
-    );
+      return { ...task, order: compactionOrder(plan, { ...common, copies, gateway }) };
+    });
   }
 }
 

@@ -1,16 +1,8 @@
-import { newChunkKey, type OutboardKeeper, type PutPurpose } from "../../chunk/key.ts";
-import { chunkReleaseMessage, encodeChunkRelease } from "../../chunk/mark-messages.ts";
-import { newOwner, noOwner, type Owner } from "../../chunk/owner.ts";
+import type { OutboardKeeper } from "../../chunk/key.ts";
 import { isPastBranch } from "../../cluster/branch-numbers.ts";
-import { Branches, type ColdForm } from "../../cluster/branches.ts";
-import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
-import { spreadOverDomains } from "../../cluster/placement/failure-domain.ts";
-import {
-  replacingOrder,
-  stays,
-  takesNew,
-  writePlacement,
-} from "../../cluster/placement/placement.ts";
+import { Branches } from "../../cluster/branches.ts";
+import { brickOf } from "../../cluster/cluster-state.ts";
+import { stays } from "../../cluster/placement/placement.ts";
 import {
   copiesPossible,
   type MapRecord,
@@ -18,8 +10,6 @@ import {
   redundancyOf,
   strictestOf,
 } from "../../cluster/placement/redundancy.ts";
-import { mayTake } from "../../cluster/space/brick-space.ts";
-import { costOf } from "../../cluster/volume-codes.ts";
 import type { MapService } from "../../map/map-service.ts";
 import { droppedKeysMax } from "../../map/messages/entry-tail.ts";
 import { encodeMapForget, mapForgetMessage } from "../../map/messages/forget-messages.ts";
@@ -28,40 +18,27 @@ import { readPartOf } from "../../map/replica/needed-records.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed, proposeRewrite } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
-import { partsOf } from "../../map/table/stored-parts.ts";
-import { giveBack, LentMemory } from "../../memory/lent-memory.ts";
-import { StageTimes } from "../../metrics/stage-times.ts";
+import { LentMemory } from "../../memory/lent-memory.ts";
 import { pauseFor } from "../../platform/pause.ts";
-import type { Platform } from "../../platform/platform.ts";
-import type { Calls } from "../../rpc/calls.ts";
+import { hasFeature } from "../../rpc/feature-level.ts";
 import { type BrickNumber, sectorBytes } from "../../sizes.ts";
-import { BrickLatency } from "../../volume/chunks/brick-latency.ts";
-import type { ChunkContext } from "../../volume/chunks/chunk-context.ts";
 import { ChunkReader } from "../../volume/chunks/chunk-reader.ts";
-import { ChunkWriter, type StoreOutcome } from "../../volume/chunks/chunk-writer.ts";
-import type { FetchOutcome } from "../../volume/chunks/fetch-outcome.ts";
-import { healIfListed, type MissingCopy } from "../../volume/chunks/missing-copies.ts";
-import { volumeOptionsDefault } from "../../volume/options.ts";
-import { noHooks, VolumeStats } from "../../volume/stats.ts";
+import { ChunkWriter } from "../../volume/chunks/chunk-writer.ts";
+import { healIfListed } from "../../volume/chunks/missing-copies.ts";
 import { UnreadRecords } from "../gc/unread-records.ts";
 import { commitsInView } from "../walk/commit-wait.ts";
-import { storedFormOf } from "./code-plan.ts";
+import { assemble, type UpkeepDeps, upkeepContext } from "./assembly.ts";
 import { redundancyNow } from "./compaction-plan.ts";
-import {
-  contentOf,
-  type NewChunk,
-  type Source,
-  type StoredChunk,
-  sourcesReadFor,
-} from "./rewrite-plan.ts";
+import { NewChunks, type NewChunksDeps, type RewriteTask } from "./new-chunks.ts";
+import { RecipeSender } from "./recipe-sender.ts";
+import { recipeParts, type StoredChunk } from "./rewrite-plan.ts";
 import { type GrainInShard, movedRecords } from "./rewrite-records.ts";
-import { FragmentWriter, storeTimeoutMs } from "./store-fragments.ts";
+import { FragmentWriter } from "./store-fragments.ts";
 
 /** Attempts to update the map while hosts keep changing the grain, and the pause between them. */
 const namingTriesMax = 40;
 const namingPauseMs = 5;
-/** No host waits for one chunk of a rewrite, and a hedged put leaves garbage. */
-const hedgeMs = 1000;
+const disagreementShownMs = 24 * 3_600_000;
 
 /**
  * "named": the map now references the new chunks. "stale": they were stored so long ago that GC may
@@ -79,86 +56,56 @@ export interface RewriteCounters {
   failed: number;
 }
 
-export interface RewriterDeps {
-  readonly platform: Platform;
-  readonly calls: Calls;
-  readonly self: BrickNumber;
+export interface RewriterDeps extends UpkeepDeps {
   readonly map: MapService;
   readonly outboards: OutboardKeeper;
-  readonly state: () => ClusterState;
-}
-
-/** The new chunks are stored in copies, unless the task has a k. */
-export interface RewriteTask extends Redundancy, ColdForm {
-  readonly at: GrainInShard;
-  /** The cluster state and the records that the plan is based on. */
-  readonly plannedIn: ClusterState;
-  readonly records: readonly MapRecord[];
-  readonly chunks: readonly NewChunk[];
-}
-
-/** A task whose new form takes more space leaves the last part of each brick to hosts. */
-export function bricksWithSpaceFor(state: ClusterState, task: RewriteTask) {
-  const isGrowing = task.chunks.some(({ parts }) =>
-    parts.some(({ source }) => source.holders.length / (source.dataFragments ?? 1) < costOf(task)),
-  );
-  return (brick: BrickNumber) =>
-    !isGrowing ||
-    (takesNew(brickOf(state, brick)!) && mayTake(brickOf(state, brick), "background"));
-}
-
-/** A task with the bytes of its new chunks. */
-interface Assembled {
-  readonly task: RewriteTask;
-  readonly contents: readonly Buffer[];
-  readonly memory: LentMemory;
-  readonly order: readonly BrickNumber[] | undefined;
 }
 
 /**
  * Carries out rewrites (rewrite-plan.ts) in shards that are led here:
  *
- * 1. It reads the old chunks and verifies them.
- * 2. It stores all copies or fragments of the new ones, protected from GC like a write.
- * 3. It reads the grain's records again, and has the shard replace them.
+ * 1. The old chunks are read and verified, and the new ones are assembled from them.
+ * 2. All their copies or fragments are stored, protected from GC like a write.
+ * 3. The primary reads the grain's records again, and has the shard replace them.
+ *
+ * In a compaction, each holder of a new chunk takes steps 1 and 2 itself (chunk-maker.ts). The
+ * primary takes them where a chunk changes its form, and at feature level 1.
  *
  * A crash leaves old records, new ones or both, which all have the same content, and some garbage.
  */
 export class GrainRewriter {
   readonly counters: RewriteCounters = { grains: 0, bytes: 0, refused: 0, failed: 0 };
-  readonly #deps: RewriterDeps;
-  readonly #purpose: PutPurpose;
+  /** When each brick last computed another key than some other brick, from the same recipe. */
+  readonly #disagreedMs = new Map<BrickNumber, number>();
+  readonly #deps: NewChunksDeps;
   readonly #reader: ChunkReader;
-  readonly #writer: ChunkWriter;
-  readonly #fragments: FragmentWriter;
   readonly #branches = new Branches();
   readonly #unread: UnreadRecords;
 
-  /** With the purpose `upkeep`, the new chunks may use the space reserve. */
-  constructor(deps: RewriterDeps, purpose: "new" | "upkeep") {
-    const { platform, calls, self, state } = deps;
-    this.#deps = deps;
-    this.#purpose = purpose;
+  constructor(deps: RewriterDeps, purpose: NewChunksDeps["purpose"]) {
+    const { platform, calls, state } = deps;
+    const context = upkeepContext(deps);
     this.#unread = new UnreadRecords(platform.clock, state);
-    const context: ChunkContext = {
-      platform,
-      calls,
-      self,
-      state,
-      options: volumeOptionsDefault,
-      // Separate statistics, so that rewrites do not count as host I/O.
-      stats: new VolumeStats(new StageTimes(platform.clock)),
-      hooks: noHooks,
-      health: new BrickLatency(hedgeMs),
-    };
     this.#reader = new ChunkReader(context);
-    this.#writer = new ChunkWriter(context);
-    this.#fragments = new FragmentWriter(calls, platform.clock);
+    this.#deps = {
+      ...deps,
+      purpose,
+      writer: new ChunkWriter(context),
+      fragments: new FragmentWriter(calls, platform.clock),
+      recipes: new RecipeSender(calls, platform.clock),
+      keysDiffer: (keys) => this.#noteDisagreement([...keys.keys()]),
+    };
   }
 
   close(): void {
     this.#reader.close();
-    this.#writer.close();
+    this.#deps.writer.close();
+  }
+
+  /** The bricks that have lately made different chunks from the same recipe. */
+  get disagreeingBricks(): BrickNumber[] {
+    const sinceMs = this.#deps.platform.clock.nowMs() - disagreementShownMs;
+    return [...this.#disagreedMs].flatMap(([brick, atMs]) => (atMs > sinceMs ? brick : []));
   }
 
   grainAt(replica: Replica, branch: number, grain: number): GrainInShard {
@@ -183,21 +130,23 @@ export class GrainRewriter {
     this.#unread.drop(replica, records.filter(isUnread).slice(0, droppedKeysMax));
   }
 
-  /**
-   * Rewrites grains together, and tells for each whether the map now references its new chunks.
-   * Their copies go to the first suitable bricks of `order`.
-   */
-  async rewrite(tasks: readonly RewriteTask[], order?: readonly BrickNumber[]): Promise<boolean[]> {
+  /** Rewrites grains together, and tells for each whether the map now references its new chunks. */
+  async rewrite(tasks: readonly RewriteTask[]): Promise<boolean[]> {
+    const { calls, self, purpose, state } = this.#deps;
     const memory = new LentMemory();
-    const missing: MissingCopy[] = [];
-    const old = await this.#read(tasks, memory, missing);
+    const usesRecipes = purpose === "upkeep" && hasFeature(state(), "recipes");
+    const ownParts = usesRecipes ? [] : tasks.flatMap(({ chunks }) => chunks.map(recipeParts));
+    const { contents, missing } = await assemble({ reader: this.#reader, self }, ownParts, memory);
     const rewrites = tasks.map(async (task) => {
-      const contents = task.chunks.map((chunk) => contentOf(chunk, (source) => old.get(source)));
-      for (const content of contents) if (content !== null) memory.add(() => giveBack(content));
-      if (contents.every((it) => it !== null))
-        return this.#replace({ task, contents, memory, order });
-      this.counters.failed += 1;
-      return false;
+      const bytes = contents.splice(0, task.chunks.length);
+      if (!bytes.every((it) => it !== null)) {
+        this.counters.failed += 1;
+        return false;
+      }
+      const chunks = new NewChunks(this.#deps, task, usesRecipes ? null : { bytes, memory });
+      const isDone = await this.#replace(task, chunks);
+      missing.push(...chunks.missing);
+      return isDone;
     });
     const areDone = await Promise.all(rewrites);
     memory.release();
@@ -206,143 +155,40 @@ export class GrainRewriter {
       if (!isLeadConfirmed(at.replica)) continue;
       const records = recordsOfGrain(at.replica, at.branch, at.grain);
       const extents = records.flatMap(({ value }) => value.extents);
-      healIfListed(this.#deps.calls, missing, extents);
+      healIfListed(calls, missing, extents);
     }
     return areDone;
   }
 
-  /** Step 1: reads and verifies the old chunks into `memory`, as far as they can be read now. */
-  async #read(
-    tasks: readonly RewriteTask[],
-    memory: LentMemory,
-    missing: MissingCopy[],
-  ): Promise<Map<Source, Buffer>> {
-    // Large chunks go first: they lie side by side, so that one disk read can get several.
-    const sources = sourcesReadFor(tasks.flatMap(({ chunks }) => chunks)).sort(
-      (a, b) => b.chunkSectors - a.chunkSectors,
-    );
-    const found = new Map<Source, Buffer>();
-    const { promise, resolve } = Promise.withResolvers<void>();
-    let leftCount = sources.length;
-    for (const source of sources) {
-      const done = (outcome: FetchOutcome) => {
-        if (outcome.ok) {
-          found.set(source, outcome.bytes);
-          missing.push(...(outcome.missing ?? []));
-          outcome.memory?.hold();
-          memory.add(() => outcome.memory?.release());
-        }
-        leftCount -= 1;
-        if (leftCount === 0) resolve();
-      };
-      this.#reader.fetch(source, done, true);
-    }
-    this.#reader.flush();
-    if (leftCount > 0) await promise;
-    return found;
-  }
-
   /** Steps 2 and 3. */
-  async #replace(assembled: Assembled): Promise<boolean> {
-    const { task } = assembled;
-    const { at, chunks } = task;
+  async #replace(task: RewriteTask, chunks: NewChunks): Promise<boolean> {
     const { counters } = this;
+    const { stored } = chunks;
     if (!this.#isStillRedundant(task, [])) return false;
-    const owners = chunks.map(() => newOwner(this.#deps.platform.prng, this.#deps.state()));
-    const stored: StoredChunk[] = [];
     let outcome: Outcome = "stale";
     // A brick short of space may delay a store for two GC epochs, so that the chunks' protection
     // expires. Retry once: that only renews the protection, and avoids wasting their space.
     for (let tries = 1; tries <= 2 && outcome === "stale"; tries += 1) {
       const { gcEpoch } = this.#deps.state();
-      const areStored = await this.#store(assembled, owners, stored);
+      const areStored = await chunks.store();
       outcome = areStored ? await this.#updateMap(task, stored, gcEpoch) : "not_now";
       if (outcome !== "named") counters[areStored ? "refused" : "failed"] += 1;
     }
-    if (outcome === "stale" || outcome === "not_now") this.#release(stored);
+    if (outcome === "stale" || outcome === "not_now") chunks.release();
+    else chunks.keep();
     if (outcome !== "named") return false;
     counters.grains += 1;
     for (const { sectorCount } of stored) counters.bytes += sectorCount * sectorBytes;
-    this.#tellGateway(at);
+    this.#tellGateway(task.at);
     return true;
   }
 
-  /** Releases new chunks that were never proposed, so that their owners never enter the map. */
-  #release(stored: readonly StoredChunk[]): void {
-    for (const part of stored.flatMap(partsOf)) {
-      const body = encodeChunkRelease({
-        gcEpoch: 0,
-        chunks: [part],
-        garbageBytes: 0,
-        historyBytes: 0,
-      });
-      for (const brick of part.holders) this.#deps.calls.tell(brick, chunkReleaseMessage, body);
-    }
-  }
-
-  /** Stores each chunk with its whole redundancy, and puts it into `stored`. False if one fails. */
-  async #store(
-    { task, contents, memory, order }: Assembled,
-    owners: readonly Owner[],
-    stored: StoredChunk[],
-  ): Promise<boolean> {
-    const { chunks, copies, pins } = task;
-    const { branch, grain } = task.at;
-    if (chunks.length === 0) return true;
-    const purpose = this.#purpose;
-    const wanted = { copies, degradedWrites: false };
-    let leftCount = chunks.length;
-    const { promise, resolve } = Promise.withResolvers<boolean>();
-    const timer = this.#deps.platform.clock.after(storeTimeoutMs, () => resolve(false));
-    const state = this.#deps.state();
-    const batchOrder = order && [
-      ...pins,
-      ...spreadOverDomains(
-        state,
-        pins,
-        order.filter((it) => !pins.includes(it)),
-      ),
-    ];
-    const orderFor = (source: Source) => batchOrder ?? replacingOrder(state, copies, source, pins);
-    const hasSpace = bricksWithSpaceFor(state, task);
-    const roomyOrder = (key: Buffer, first: readonly BrickNumber[]) => {
-      const roomy = writePlacement(state, copies).orderNear(key).filter(hasSpace);
-      return [...new Set([...first, ...roomy])];
-    };
-    const handles = chunks.flatMap((chunk, at) => {
-      const { content, ...form } = storedFormOf(task, chunk, contents[at]!);
-      const key = newChunkKey(content, form.dataFragments ? null : this.#deps.outboards);
-      const owner = form.dataFragments ? noOwner : owners[at]!;
-      const origin = { branch, grain, firstSector: 0, sequence: 0 };
-      const { source } = chunk.parts[0]!;
-      const noteHolders = (holders: readonly BrickNumber[] | null) => {
-        if (holders !== null) stored[at] = { ...chunk, key, owner, holders, ...form };
-        if (holders === null || pins.some((pin) => !holders.includes(pin))) resolve(false);
-        leftCount -= 1;
-        if (leftCount === 0) resolve(true);
-      };
-      if (form.dataFragments !== undefined) {
-        void this.#fragments
-          .store(state, task, { key, origin, content }, source.holders, hasSpace)
-          .then(noteHolders);
-        return [];
-      }
-      // A chunk that did not shrink stays in place.
-      const kept = key.equals(source.key) && !source.dataFragments ? source.holders : [];
-      const preferred =
-        purpose === "upkeep" ? orderFor(source) : roomyOrder(key, [...pins, ...kept]);
-      const bytes = { data: [content], lengthBytes: content.length, memory };
-      const done = (outcome: StoreOutcome) => noteHolders(outcome.ok ? outcome.holders : null);
-      return this.#writer.store(
-        { key, owner, origin, ...bytes, purpose, preferred },
-        () => wanted,
-        done,
-      );
-    });
-    const areStored = await promise;
-    timer.cancel();
-    for (const handle of handles) handle.abandon();
-    return areStored;
+  /** Each brick has verified the same old chunks, so the memory or processor of one is faulty. */
+  #noteDisagreement(bricks: readonly BrickNumber[]): void {
+    const { platform } = this.#deps;
+    for (const brick of bricks) this.#disagreedMs.set(brick, platform.clock.nowMs());
+    const text = `bricks ${bricks.join(", ")} have made different chunks from the same data`;
+    platform.log(`compaction: ${text}; the old chunks stay`, "error");
   }
 
   /** Step 3: points the map at the new chunks, and waits for the commit. */

@@ -6,10 +6,11 @@ import { dataKeyBytes, Xts } from "../../crypt/xts.ts";
 import { type Extent, layOver } from "../../map/table/grain.ts";
 import { Prng } from "../../platform/prng.ts";
 import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
+import { copyPart } from "./assembly.ts";
 import {
-  contentOf,
   type NewChunk,
   planPack,
+  recipeParts,
   repointed,
   type StoredChunk,
   sourceName,
@@ -76,14 +77,6 @@ test("an extent that takes a rewrite's holders takes its owner", () => {
   assert.deepEqual(ownersAfter({ ...chunk!, ...newPlace }), ["99 at 3", "7 at 1,2"]);
 });
 
-test("a chunk whose length disagrees with the map is not copied", () => {
-  const [chunk] = pack(row(4));
-  assert.equal(
-    contentOf(chunk!, () => Buffer.alloc(7 * sectorBytes)),
-    null,
-  );
-});
-
 /** A model of a grain with snapshots: the contents of each version, the current one first. */
 class Grain {
   records: (readonly Extent[])[] = [[]];
@@ -114,7 +107,9 @@ class Grain {
   rewrite(planned: readonly NewChunk[]): void {
     const stored = planned.map((chunk) => {
       const key = Buffer.alloc(32, this.chunks.length);
-      this.chunks.push(Buffer.from(contentOf(chunk, (old) => this.chunks[old.key[0]!]!)!));
+      const content = Buffer.alloc(chunk.sectorCount * sectorBytes);
+      for (const part of recipeParts(chunk)) copyPart(part, this.chunks[part.key[0]!]!, content);
+      this.chunks.push(content);
       return { ...chunk, key, owner: noOwner, holders: [1] };
     });
     this.records = this.records.map((extents) => repointed(extents, stored) ?? extents);

@@ -10,7 +10,6 @@ import {
   withKeyDomain,
 } from "../../map/table/grain.ts";
 import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
-import { lend } from "../../memory/lent-memory.ts";
 import { pooledZeros } from "../../memory/pooled-zeros.ts";
 import { sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import { keyName } from "../../store/index/chunk-index.ts";
@@ -215,23 +214,13 @@ class Packer {
   }
 }
 
-/**
- * Assembles the planned chunk's bytes, which the caller must return with `giveBack`. Returns null
- * if an old chunk is missing, or if its length disagrees with the map.
- */
-export function contentOf(
-  { sectorCount, parts }: NewChunk,
-  bytesOf: (source: Source) => Buffer | undefined,
-): Buffer | null {
-  const isFitting = ({ source }: Part) =>
-    bytesOf(source)?.length === source.chunkSectors * sectorBytes;
-  if (!parts.every(isFitting)) return null;
-  const content = lend(sectorCount * sectorBytes);
-  for (const { source, fromSector, toSector, sectorCount } of parts) {
-    const from = fromSector * sectorBytes;
-    bytesOf(source)!.copy(content, toSector * sectorBytes, from, from + sectorCount * sectorBytes);
-  }
-  return content;
+/** The planned chunk as extents of old chunks, whose `firstSector` counts in the new one. */
+export function recipeParts({ parts }: NewChunk): Extent[] {
+  return parts.map(({ source, fromSector, toSector, sectorCount }) => {
+    const { chunkSectors, key, owner, holders } = source;
+    const place = { firstSector: toSector, sectorCount, chunkSector: fromSector };
+    return withForm({ ...place, chunkSectors, key, owner, holders }, source);
+  });
 }
 
 /**

@@ -89,6 +89,12 @@ export interface ChunkToStore extends OwnedKey {
   readonly preferred?: readonly BrickNumber[];
   /** The chunk was stored before, and only needs new protection from GC. */
   readonly isRenewal?: boolean;
+  /** Has a brick store the chunk by other means than a put. No answer in time gives null. */
+  readonly send?: (
+    brick: BrickNumber,
+    gcEpoch: number,
+    answered: (status: PutStatus | null) => void,
+  ) => void;
 }
 
 class Storing {
@@ -108,6 +114,7 @@ class Storing {
   readonly withLocalCopy: boolean;
   /** The key that places the chunk, if it is a part of a run; see `runKeyOf`. */
   runKey: Buffer | null = null;
+  send: ChunkToStore["send"];
   readonly done: (outcome: StoreOutcome) => void;
   readonly stored: BrickNumber[] = [];
   /** Those of `stored` that did not have the chunk before. */
@@ -202,6 +209,7 @@ export class ChunkWriter {
       done,
     );
     storing.runKey = runKeyOf(chunk, this.#active.at(-1));
+    storing.send = chunk.send;
     storing.activeAt = this.#active.length;
     this.#active.push(storing);
     this.#window.enter(
@@ -381,6 +389,14 @@ export class ChunkWriter {
   }
 
   #queue(put: Put): void {
+    const { storing, asked } = put;
+    if (storing.send !== undefined) {
+      storing.send(asked.brick, storing.gcEpoch, (status) => {
+        const statuses = status === null ? null : [status];
+        this.#handleReply(asked.brick, [put], asked.sinceMs, status !== null, statuses);
+      });
+      return;
+    }
     if (this.#outgoing.isEmpty) this.#context.platform.clock.soon(() => this.#flush());
     this.#outgoing.add(put.asked.brick, put);
   }

@@ -161,6 +161,7 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
   disk_failing: [report({ disks: [{ ...disk, health: "failing" } as never] }), "brick 2"],
   disk_worn: [report({ disks: [{ ...disk, wearPercent: 95 } as never] }), "brick 2"],
   chunks_damaged: [report({ corruptChunks: 1, chunksInDoubt: true }), "brick 2"],
+  chunks_differ: [report({ disagreeingBricks: [1, 2] }), "brick 1, brick 2"],
   damage_unhealed: [report({ hasUnhealedDamage: true }), "brick 2"],
   log_damaged: [report({ logLoss: true }), "brick 2"],
   older_copy: [brick(2, { rolledBack: { boot: 1, isRefilled: false } }), "brick 2"],

@@ -115,20 +115,6 @@ test("a chunk of an origin goes once the volume has covered it, though nothing e
   await host.verify();
 });
 
-test("the copies of a rewrite that never gets its others count as garbage", async () => {
-  const { cluster, overwrite } = await startFilled();
-  await overwrite(1);
-  const { primary } = cluster.shard();
-  const unreleasedBytes = () => cluster.node(primary).store.counters.unreleasedBytes;
-  assert.equal(unreleasedBytes(), 0);
-  const puts = [messageType.chunkPut, messageType.chunkPuts];
-  cluster.world.network.filter = (_from, to, { type, reply }) =>
-    to === primary || reply || !puts.includes(type);
-  await cluster.until(() => cluster.node(primary).compactor.counters.failed >= grainCount);
-  await cluster.run(100);
-  assert.equal(unreleasedBytes(), grainCount * grainBytes);
-});
-
 test("backups and mirrors find no change in compacted grains", async () => {
   const { cluster, host, overwrite } = await startFilled();
   await overwrite(1);
@@ -148,7 +134,13 @@ test("backups and mirrors find no change in compacted grains", async () => {
   assert.deepEqual(new Set(states), new Set([grainState.same]));
 });
 
-for (const step of ["chunkShared", "chunkPuts", "mapReplica", "chunkRelease"] as const) {
+for (const step of [
+  "chunkShared",
+  "chunkMake",
+  "chunkGet",
+  "mapReplica",
+  "chunkRelease",
+] as const) {
   test(`a power cut at a compaction's ${step} loses neither data nor space`, async () => {
     const { cluster, host, overwrite } = await startFilled();
     await overwrite(2);

@@ -252,17 +252,17 @@ test("a write to a grain that is being compacted is kept", async () => {
   const { world } = scene.cluster;
   await scene.cluster.create();
   await scene.age(1);
-  // Drop the replies to the new chunk's puts until the grain has been written again.
+  // Drop the replies to the new chunk's recipes until the grain has been written again.
   let isHeld = false;
-  const isPut = (type: number) => type === messageType.chunkPut || type === messageType.chunkPuts;
   world.network.filter = (_from, _to, { type, reply }) => {
-    if (!isPut(type) || !reply) return true;
+    if (type !== messageType.chunkMake || !reply) return true;
     isHeld = true;
     return false;
   };
   await world.runUntil(() => isHeld, answerMsMax);
+  // The overwritten chunk stays, so that a repeated recipe still finds it.
+  world.network.filter = (_from, _to, { type }) => type !== messageType.chunkRelease;
   await scene.write(0, 7);
-  world.network.filter = null;
   await world.runUntil(() => scene.sum("grains") > 0, answerMsMax);
   assert.equal(scene.chunksOf(0), 2);
   await scene.check(1);
@@ -273,8 +273,7 @@ test("a compacted chunk is mapped only once all its copies are stored", async ()
   const { world } = scene.cluster;
   await scene.cluster.create();
   await scene.age(1);
-  const isPut = (type: number) => type === messageType.chunkPut || type === messageType.chunkPuts;
-  world.network.filter = (_from, _to, { type }) => !isPut(type);
+  world.network.filter = (_from, _to, { type }) => type !== messageType.chunkMake;
   await world.runUntil(() => scene.sum("failed") > 0, answerMsMax);
   assert.equal(scene.chunksOf(0), piecesPerGrain);
   assert.equal(scene.sum("grains"), 0);
@@ -288,10 +287,9 @@ test("a compacted chunk that took two GC epochs to store is stored again", async
   const { world } = scene.cluster;
   await scene.cluster.create();
   await scene.age(1);
-  const isPut = (type: number) => type === messageType.chunkPut || type === messageType.chunkPuts;
   let isHeld = false;
   world.network.filter = (from, to, { type, reply }) => {
-    if (!isPut(type) || !reply || from === to) return true;
+    if (type !== messageType.chunkMake || !reply || from === to) return true;
     isHeld = true;
     return false;
   };

@@ -1,0 +1,63 @@
+import type { ClusterState } from "../../cluster/cluster-state.ts";
+import type { ClusterDebt } from "../../cluster/placement/debt.ts";
+import { domainsOf } from "../../cluster/placement/failure-domain.ts";
+import {
+  emptiestOrder,
+  localCopyPlacement,
+  repairPlacement,
+} from "../../cluster/placement/placement.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import { type CompactionPlan, hasSlack } from "./compaction-plan.ts";
+
+/**
+ * A grain that is compacted where it lies costs the network only its small writes. So its copies
+ * stay, and one of them belongs on the gateway's machine. But compaction is also what evens out the
+ * space of used bricks. So bricks are ranked by their free share, and those two kinds get a lead.
+ */
+
+/** A holder keeps its copy until another brick has this share of its capacity more free. */
+const holderLead = 1 / 16;
+/** The gateway's brick gets a copy unless it is this much fuller than a holder. */
+const gatewayLead = 1 / 64;
+
+export interface Placing {
+  readonly state: ClusterState;
+  readonly debt: ClusterDebt;
+  readonly copies: number;
+  /** The brick that serves the grain's volume, if one does. */
+  readonly gateway: BrickNumber | undefined;
+  /** No host waits for the compaction, so it may bring a copy to the gateway at any cost. */
+  readonly isIdle: boolean;
+  /** From 0 to 1. It raises the holders' lead, so that their copies leave only gradually. */
+  readonly chance: number;
+}
+
+/** The bricks that should hold the plan's new chunks, the best first. */
+export function compactionOrder(plan: CompactionPlan, placing: Placing): BrickNumber[] {
+  const { state, debt, copies, gateway, isIdle, chance } = placing;
+  const [main] = plan.sources.toSorted((a, b) => b.chunkSectors - a.chunkSectors);
+  if (main === undefined) return [];
+  if (plan.takesSpace) {
+    const rankOf = (brick: BrickNumber) => (hasSlack(state.bricks[brick]!) ? 0 : 1);
+    const near = repairPlacement(state, copies).orderNear(main.key, main.holders);
+    return near.toSorted((a, b) => rankOf(a) - rankOf(b));
+  }
+  const machineOf = domainsOf(state).levels[1];
+  const isLocal = (brick: BrickNumber) =>
+    gateway !== undefined && machineOf(brick) === machineOf(gateway);
+  const local = main.holders.find(isLocal) ?? gateway;
+  const leadOf = (brick: BrickNumber) => {
+    const lead = holderLead * (1 + chance);
+    if (brick !== local) return main.holders.includes(brick) ? lead : 0;
+    return main.holders.includes(brick) ? 2 * holderLead : lead + gatewayLead;
+  };
+  const order = emptiestOrder(
+    state,
+    copies,
+    main,
+    (it) => debt.freeShareOf(it) + leadOf(it.number),
+  );
+  if (!isIdle || local === undefined) return order;
+  const [first] = localCopyPlacement(state, copies, local).orderNear(main.key);
+  return first === local ? [...new Set([local, ...order])] : order;
+}
