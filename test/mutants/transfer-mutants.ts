@@ -39,6 +39,13 @@ export const transferMutants: readonly Mutant[] = [
       scenario: "what looks like another format is taken for raw only with --format",
     },
     {
+      name: "transfer: an image's parser keeps the network",
+      file: "tools/endisk/transfer/network-filter.ts",
+      text: "[op.answer, failWithEperm]",
+      instead: "[op.answer, allow]",
+      scenario: "no program that parses an image has the network, with root or without",
+    },
+    {
       name: "transfer: a VHD is sized by its cylinders",
       file: "tools/endisk/transfer/qemu-img-io.ts",
       text: '"current_size"',

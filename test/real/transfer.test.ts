@@ -30,7 +30,7 @@ const deps: TransferDeps = {
   signal: new AbortController().signal,
   progress: () => {},
   // A kernel without Landlock, or a container, weakens the sandbox and causes a note.
-  note: (text) => assert.match(text, /^qemu-img (can read all|runs as root)/),
+  note: (text) => assert.match(text, /^qemu-img (can read all|can use the network|runs as root)/),
   brickDownMsMax: 60_000,
 };
 
@@ -238,27 +238,30 @@ async function frozenImport() {
   const args = ["volume", "import", "slow", at("large.raw"), "--data", cluster.data];
   const { process: child, untilSaid, ended } = startTool(endiskPath, args);
   await untilSaid(/import: [1-9]/);
-  const pid = Number(fs.readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8"));
+  const children = fs.readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
+  const pids = children.match(/\d+/g)!.map(Number);
+  const pid = pids.find((it) => fs.readFileSync(`/proc/${it}/comm`, "utf8") === "qemu-img\n")!;
+  const parserSecret = fs.readFileSync(`/proc/${pids.find((it) => it !== pid)}/fd/3`, "utf8");
   process.kill(pid, "SIGSTOP");
-  const isGone = async () => !fs.existsSync(`/proc/${pid}/fd/3`);
+  const isGone = async () => !pids.some((it) => fs.existsSync(`/proc/${it}/fd/3`));
   const end = async (signal: NodeJS.Signals) => {
     child.kill(signal);
     const { output } = await ended;
     await cluster.waitFor("the end of qemu-img", isGone);
     return output;
   };
-  return { pid, end };
+  return { pid, parserSecret, end };
 }
 
 test("Ctrl-C removes the half-made volume and its host, whose secret no process shows", async () => {
-  const { pid, end } = await frozenImport();
+  const { pid, parserSecret, end } = await frozenImport();
   const [secret, ...shown] = ["fd/3", "cmdline", "environ"].map((name) =>
     fs.readFileSync(`/proc/${pid}/${name}`, "utf8"),
   );
   const during = await temporaries();
   assert.match(await end("SIGINT"), /the import was interrupted/);
   assert.equal(secret!.length, 16);
-  assert.ok(!shown.join().includes(secret!));
+  assert.ok(![...shown, parserSecret].join().includes(secret!));
   assert.equal(during.length, 2);
   assert.deepEqual(await temporaries(), []);
 });

@@ -1,6 +1,6 @@
 import { MiB } from "../../../brick/sizes.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { openDrive } from "./drive-reader-io.ts";
+import { openDrive, relayDrive } from "./drive-reader-io.ts";
 import { type Drive, mapDrive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
 
 /**
@@ -47,10 +47,7 @@ export async function copyChecked(
   copy: { drive: Drive; args: readonly string[]; flush?(): Promise<void> },
 ): Promise<void> {
   deps.progress?.(0);
-  await runQemu(deps, "qemu-img convert", { drive: source, args: ["-p", ...copy.args] }, (line) => {
-    const percent = /[\d.]+(?=\/100%)/.exec(line)?.[0];
-    if (percent !== undefined) deps.progress?.(Number(percent) / 200);
-  });
+  await convert(deps, source, copy.args);
   await copy.flush?.();
   await using old = await openPieces(deps, source);
   await using made = await openPieces(deps, copy.drive);
@@ -63,6 +60,15 @@ export async function copyChecked(
     }
     deps.progress?.(0.5 + at / old.sizeBytes / 2);
   }
+}
+
+async function convert(deps: QemuDeps, source: Drive, args: readonly string[]): Promise<void> {
+  await using relay = source.sandbox && (await relayDrive(deps, source, source.sandbox));
+  const drive = relay?.drive ?? source;
+  await runQemu(deps, "qemu-img convert", { drive, args: ["-p", ...args] }, (line) => {
+    const percent = /[\d.]+(?=\/100%)/.exec(line)?.[0];
+    if (percent !== undefined) deps.progress?.(Number(percent) / 200);
+  });
 }
 
 function difference(offsetBytes: number): CommandError {

@@ -6,7 +6,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getSystemErrorMessage } from "node:util";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { type Drive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
+import { connectionFd, type Drive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
+import type { Sandbox } from "./sandbox-io.ts";
 
 /**
  * `qemu-img` writes only to files. For the bytes themselves, END lets `qemu-nbd` serve the drive at
@@ -26,12 +27,37 @@ export interface DriveReader extends AsyncDisposable {
   read(offsetBytes: number, lengthBytes: number): Promise<Buffer>;
 }
 
-export async function openDrive(deps: QemuDeps, drive: Drive): Promise<DriveReader> {
+/** Starts `qemu-nbd`, and connects to it. Nothing has been read from the socket. */
+async function serve(deps: QemuDeps, drive: Drive) {
   const folder = mkdtempSync(join(tmpdir(), "endisk-"));
   const path = join(folder, "nbd");
   const args = ["--read-only", "--socket", path];
   const ended = runQemu(deps, "qemu-nbd", { drive, args, socketFolder: folder });
   const socket = await connectTo(path, ended).finally(() => rmSync(folder, { recursive: true }));
+  return { socket, ended };
+}
+
+/**
+ * An image's parser has no network, so it cannot write a volume. This gives the image as a raw
+ * drive, for one run of a program that has the network and never parses the image.
+ */
+export async function relayDrive(deps: QemuDeps, drive: Drive, sandbox: Sandbox) {
+  const done = new AbortController();
+  const signal = AbortSignal.any([done.signal, deps.signal ?? done.signal]);
+  const { socket, ended } = await serve({ signal }, drive);
+  const file = { driver: "nbd", server: { type: "fd", str: String(connectionFd) } };
+  return {
+    drive: { driver: "raw", file, connection: socket, sandbox: { ...sandbox, hasNetwork: true } },
+    [Symbol.asyncDispose]: async () => {
+      socket.destroy();
+      done.abort();
+      await ended.catch(() => {});
+    },
+  };
+}
+
+export async function openDrive(deps: QemuDeps, drive: Drive): Promise<DriveReader> {
+  const { socket, ended } = await serve(deps, drive);
   const parts = socket[Symbol.asyncIterator]();
   let rest = Buffer.alloc(0);
   const take = async (wantedBytes: number) => {
@@ -75,7 +101,9 @@ function failure(why: string): CommandError {
 async function connectTo(path: string, ended: Promise<void>): Promise<Socket> {
   for (;;) {
     if (!(await Promise.race([ended, sleep(connectEveryMs, true)]))) throw failure("it has ended");
-    const socket = connect(path).on("error", () => {});
+    const socket = connect(path)
+      .pause()
+      .on("error", () => {});
     if (await once(socket, "connect").catch(() => false)) return socket;
   }
 }

@@ -1,4 +1,5 @@
 import { spawn } from "node:child_process";
+import type { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
 import { shortageInText } from "../../../brick/platform/shortages.ts";
@@ -18,7 +19,12 @@ const reasonLinesMax = 3;
 export interface Drive extends Readonly<Record<string, unknown>> {
   /** An image that END has not made is opened only in here. */
   readonly sandbox?: Sandbox;
+  /** The connection to the drive's NBD server. The program has it as `connectionFd`. */
+  readonly connection?: Socket;
 }
+
+/** The first descriptor after those of the sandbox. */
+export const connectionFd = 6;
 
 export interface QemuDeps {
   readonly signal?: AbortSignal;
@@ -65,7 +71,7 @@ export function volumeDrive({
 }
 
 /** The drive as an argument of `qemu-img`. */
-export function nameOf({ sandbox: _, ...options }: Drive): string {
+export function nameOf({ sandbox: _sandbox, connection: _connection, ...options }: Drive): string {
   return `json:${JSON.stringify(options)}`;
 }
 
@@ -111,12 +117,14 @@ export async function runQemu(
   signal?.throwIfAborted();
   // Every user can read a program's arguments, so the secret goes into a file.
   await using secretFile = await namelessFile(tmpdir());
-  await secretFile.write(secret);
+  // The parser of an image has no use for the secret.
+  await secretFile.write(drive.sandbox && !drive.connection ? "-" : secret);
   const own = [...command.split(" "), "--object", "secret,id=chap,file=/dev/fd/3", nameOf(drive)];
   const grants = { secretFd: secretFile.fd, socketFolder };
   using start = confined(drive.sandbox, [...own, ...args], grants);
+  const [secretFd, imageFd = "ignore", rulesetFd = "ignore"] = start.files;
   const child = spawn("setpriv", start.args, {
-    stdio: ["ignore", "pipe", "pipe", ...start.files],
+    stdio: ["ignore", "pipe", "pipe", secretFd, imageFd, rulesetFd, drive.connection ?? "ignore"],
     signal,
     killSignal: "SIGKILL",
     // Ctrl-C is to reach this process alone, which then knows why qemu-img has ended.

@@ -6,12 +6,13 @@ import { printable } from "../../../brick/printable.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
 import { namelessFile } from "./local-disk-io.ts";
+import { networkFilterCode } from "./network-filter.ts";
 
 /**
  * A crafted image may take over the program that parses it. So Landlock lets that program open only
- * the image and the system's programs, and write no file. Landlock does not guard a file's mode or,
- * in most kernels, a socket. So root also hands the program to a user who owns nothing. Neither
- * needs a namespace, which containers refuse.
+ * the image and the system's programs, and write no file. A seccomp filter takes its network away.
+ * Neither guards a file's mode, so root also hands the program to a user who owns nothing. None of
+ * this needs a namespace, which containers refuse.
  */
 
 export interface Sandbox {
@@ -21,6 +22,7 @@ export interface Sandbox {
   readonly paths: readonly string[];
   readonly hasLandlock: boolean;
   readonly hasSpareUser: boolean;
+  readonly hasNetwork: boolean;
 }
 
 /** What one run needs besides the image. */
@@ -55,7 +57,9 @@ const pathOnly = 0o10000000;
 const create = cFunction("long syscall(long call, void *ruleset, size_t bytes, long flags)");
 const add = cFunction("long syscall(long call, long ruleset, long kind, void *rule, long flags)");
 /** Node.js runs no code between fork and exec, and `setpriv` knows Landlock only from 2.40 on. */
-const enter = `syscall(${restrictSelf}, 5, 0) or exec { $ARGV[0] } @ARGV; die "$ARGV[0]: $!\\n"`;
+const enterLandlock = `syscall(${restrictSelf}, 5, 0) and die "Landlock: $!\\n";`;
+const execute = 'exec { $ARGV[0] } @ARGV; die "$ARGV[0]: $!\\n"';
+const leaveNetwork = networkFilterCode();
 
 /**
  * The tightest sandbox in which QEMU starts and can open all its files. A kernel may lack Landlock,
@@ -71,19 +75,29 @@ export async function sandboxFor(
   const script = 'for path; do : <"$path" || exit; done; exec qemu-img --version';
   const trial = ["sh", "-c", script, "sh", "/dev/fd/3", ...image.paths];
   let fault = "";
-  for (const hasLandlock of landlockVersion() > 0 ? [true, false] : [false]) {
-    for (const hasSpareUser of isRoot ? [true, false] : [false]) {
-      const sandbox = { ...image, hasLandlock, hasSpareUser };
-      using start = confined(sandbox, trial, { secretFd: secretFile.fd });
-      const { exit, stderr } = await runProgram("setpriv", start.args, start);
-      if (exit !== 0) {
-        fault = printable(stderr.trim());
-        continue;
-      }
-      if (!hasLandlock) note("qemu-img can read all your files: Landlock cannot confine it here");
-      if (isRoot && !hasSpareUser) note("qemu-img runs as root: no other user can open its files");
-      return sandbox;
+  const choices = (isPossible: boolean) => (isPossible ? [true, false] : [false]);
+  const tightestFirst = choices(landlockVersion() > 0).flatMap((hasLandlock) =>
+    choices(leaveNetwork !== null).flatMap((isOffline) =>
+      choices(isRoot).map((hasSpareUser) => ({
+        hasLandlock,
+        hasSpareUser,
+        hasNetwork: !isOffline,
+      })),
+    ),
+  );
+  for (const parts of tightestFirst) {
+    const sandbox = { ...image, ...parts };
+    using start = confined(sandbox, trial, { secretFd: secretFile.fd });
+    const { exit, stderr } = await runProgram("setpriv", start.args, start);
+    if (exit !== 0) {
+      fault = printable(stderr.trim());
+      continue;
     }
+    const { hasLandlock, hasSpareUser, hasNetwork } = parts;
+    if (!hasLandlock) note("qemu-img can read all your files: Landlock cannot confine it here");
+    if (hasNetwork) note("qemu-img can use the network: seccomp cannot confine it here");
+    if (isRoot && !hasSpareUser) note("qemu-img runs as root: no other user can open its files");
+    return sandbox;
   }
   throw new CommandError(exitCode.failed, `cannot start qemu-img with the image: ${fault}`);
 }
@@ -105,10 +119,9 @@ export function confined(sandbox: Sandbox | undefined, command: string[], grants
     args.push("--no-new-privs", "env", "-i", `PATH=${process.env.PATH ?? "/usr/bin:/bin"}`);
     files.push(sandbox.imageFd);
   }
-  if (ruleset !== null) {
-    args.push("perl", "-e", enter);
-    files.push(ruleset);
-  }
+  if (ruleset !== null) files.push(ruleset);
+  const steps = [ruleset !== null && enterLandlock, sandbox?.hasNetwork === false && leaveNetwork];
+  if (steps.some(Boolean)) args.push("perl", "-e", [...steps.filter(Boolean), execute].join(" "));
   const close = () => void (ruleset !== null && fs.closeSync(ruleset));
   return { args: [...args, ...command], files, [Symbol.dispose]: close };
 }

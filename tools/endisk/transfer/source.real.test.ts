@@ -308,6 +308,37 @@ test(
   },
 );
 
+test("no program that parses an image has the network, with root or without", async (t) => {
+  const bin = at("offline");
+  fs.mkdirSync(bin);
+  const listener = createServer();
+  t.after(() => listener.close());
+  const place = (await listening(listener)).replace(":", "/");
+  // The program that writes the volume gets the image's raw bytes, and not its name.
+  const standIn = `#!/bin/bash
+    for kind in tcp udp; do said=$( (: <>/dev/$kind/${place}) 2>&1) && could+=" $kind"; done
+    [[ $could && $* = *offline.qcow2* ]] && echo "could$could" >&2 && exit 9
+    [ "$1" = convert ] || exec /usr/bin/\${0##*/} "$@"`;
+  for (const name of ["qemu-img", "qemu-nbd"])
+    fs.writeFileSync(join(bin, name), standIn, { mode: 0o755 });
+  const file = await image("offline", "qcow2");
+  for (const shared of [folder, bin, file]) fs.chmodSync(shared, 0o755);
+  const script = `import assert from "node:assert/strict";
+    import { copyChecked } from "${import.meta.resolve("./checked-copy-io.ts")}";
+    import { imageDrive, mapDrive } from "${import.meta.resolve("./qemu-img-io.ts")}";
+    import { openSource } from "${import.meta.resolve("./source-io.ts")}";
+    const [, file, uid] = process.argv;
+    process.env.PATH = "${bin}:" + process.env.PATH;
+    process.setuid(Number(uid));
+    await assert.rejects(mapDrive({}, imageDrive(file, "qcow2")), /could tcp udp/);
+    await using held = new AsyncDisposableStack();
+    const { drive } = await openSource({ note() {} }, { file, format: null }, held);
+    await copyChecked({}, drive, { drive, args: [] });`;
+  for (const uid of canChangeUser ? [0, 65534] : [process.getuid!()]) {
+    await run(process.execPath, "--input-type=module", "-e", script, file, String(uid));
+  }
+});
+
 test("root keeps QEMU if a file server refuses others an extent or TMPDIR", async (t) => {
   if (!canChangeUser) return t.skip("only root can change the user");
   const [bin, path] = [at("server"), await image("served", "vmdk", flat)];
