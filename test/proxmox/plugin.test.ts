@@ -12,6 +12,7 @@ import {
 } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { KiB, MiB } from "../../brick/sizes.ts";
@@ -21,7 +22,7 @@ import { proxmoxIdOf, tokenPathOf } from "../../tools/proxmox/config-folder-io.t
 import { Storage } from "../../tools/proxmox/storage-io.ts";
 import { expireUndoSnapshots, undoCountMax } from "../../tools/proxmox/undo-snapshots.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
-import { runTool } from "../harness/run-tool-io.ts";
+import { runTool, startTool } from "../harness/run-tool-io.ts";
 import { waitFor } from "../harness/wait-io.ts";
 import { Proxmox } from "./proxmox-io.ts";
 
@@ -39,6 +40,22 @@ async function listed(filter: string): Promise<string[]> {
 
 const isOnline = (storage: string) => async () =>
   / active /.test(await pve.run("pvesm", "status", "--storage", storage));
+
+test("an activation tells the agent the process of its task", async (t) => {
+  const PVE_SOCKET = join(pve.folder, "recorder.sock");
+  const requests: unknown[] = [];
+  const agent = createServer((socket) => {
+    createInterface(socket).once("line", (line) => {
+      requests.push(JSON.parse(line));
+      socket.end("{}\n");
+    });
+  }).listen(PVE_SOCKET);
+  t.after(() => agent.close());
+  const args = ["activate_volume", "fast", "vm-100-disk-0", "s"];
+  const task = startTool("pve", args, { env: { ...pve.env, PVE_SOCKET } });
+  await task.ended;
+  assert.partialDeepStrictEqual(requests, [{ snapshot: "s", pid: task.process.pid }]);
+});
 
 test("paths and features need neither the disk nor the cluster", async () => {
   const filename = "/dev/endisk/fast/vm-100-cloudinit";
