@@ -152,13 +152,16 @@ export interface Retention extends WithGrace {
   readonly schedule?: string | undefined;
   /** The backups that volumes are being restored from. */
   readonly used: readonly string[];
+  /** The ids of the only backups that may be deleted now. Absent: all that have expired. */
+  readonly only?: readonly string[] | undefined;
 }
 
-/** How many backups each `known` volume had before an expiry, and has at least after it. */
-export type BackupCounts = readonly {
+/** The ids of each `known` volume's backups after an expiry. */
+export type BackupsLeft = readonly {
   readonly uuid: string;
-  readonly foundCount: number;
-  readonly leftCount: number;
+  readonly found: readonly string[];
+  /** Those that have expired too, and that `only` has spared. */
+  readonly due: readonly string[];
 }[];
 
 /**
@@ -169,13 +172,12 @@ export async function expireBackups(
   repository: Repository,
   { clusterId, uuids }: { readonly clusterId: string; readonly uuids: readonly string[] },
   retention: Retention,
-): Promise<BackupCounts> {
+): Promise<BackupsLeft> {
   const listed = await listBackups(repository);
-  const countsWithout = (removed: readonly string[]) =>
+  const leftAmong = (left: readonly NamedBackup[], due: readonly string[] = []) =>
     Object.keys(retention.known ?? {}).map((uuid) => {
-      const found = backupsOf(listed, clusterId, uuid);
-      const left = found.filter(({ name }) => !removed.includes(name));
-      return { uuid, foundCount: found.length, leftCount: left.length };
+      const found = backupsOf(left, clusterId, uuid).map(({ name }) => backupIdOf(name));
+      return { uuid, found, due: due.filter((id) => found.includes(id)) };
     });
   const ours = uuids
     .flatMap((uuid) => knownAmong(backupsOf(listed, clusterId, uuid), retention.known?.[uuid]))
@@ -186,16 +188,23 @@ export async function expireBackups(
     ({ record: { volume } }) => volume.uuid + (volume.project ?? ""),
   );
   const expired = [...series.values()].flatMap((backups) => expiredAmong(backups, retention));
-  if (expired.length === 0) return countsWithout([]);
+  if (expired.length === 0) return leftAmong(listed);
   const locks = await lockObjects(repository);
   const storeMs = await storeNowOrEarlierMs(repository.objects);
   const free = expired.filter((backup) => {
     const untilMs = locks.get(backup.name)?.untilMs;
     return untilMs === undefined || untilMs <= Math.min(reachedMs(backup, retention), storeMs);
   });
-  const names = free.flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
-  await unlessLocked(repository.objects.remove(names));
-  return countsWithout(names);
+  const isMeant = ({ name }: { name: string }) =>
+    retention.only?.includes(backupIdOf(name)) ?? true;
+  const due = free.filter((backup) => !isMeant(backup)).map(({ name }) => backupIdOf(name));
+  const names = free
+    .filter(isMeant)
+    .flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
+  if (names.length === 0) return leftAmong(listed, due);
+  const isRemoved = (await unlessLocked(repository.objects.remove(names))) !== null;
+  const rest = listed.filter(({ name }) => !names.includes(name));
+  return leftAmong(isRemoved ? rest : await listBackups(repository), due);
 }
 
 /**

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { StoreError } from "../../brick/backup/store/backup-store.ts";
 import { clockOf } from "../../brick/backup/store/testing/fake-clock.ts";
 import { MemoryStore } from "../../brick/backup/store/testing/memory-store.ts";
 import * as stored from "../../brick/backup/testing/backup-scene.ts";
 import { memoryKv } from "../../brick/backup/testing/memory-kv.ts";
 import { LocalWorker } from "../../brick/backup/worker/local-worker.ts";
+import { expiringMax } from "../../brick/cluster/records/backups.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import { FakeTime } from "../../brick/platform/testing/fake-time.ts";
@@ -13,7 +15,7 @@ import { MiB } from "../../brick/sizes.ts";
 import type { Command } from "../state/commands.ts";
 import { BackupScene, offsite } from "../state/testing/backup-scene.ts";
 import { red } from "../state/testing/snapshot-scene.ts";
-import { goneCommand } from "./missing-backups.ts";
+import { goneCommand, verifyRepository } from "./missing-backups.ts";
 import { BackupRunner } from "./run-backups.ts";
 
 /** A fork stops expiry, so a cluster must recognise its own backups after any mishap. */
@@ -68,7 +70,19 @@ async function start() {
     cluster.ok(command(id));
   };
   const list = () => time.until(worker.list(access));
-  return { cluster, worker, access, work, beginDay, passDays, endEarly, list };
+  /** Returns what the daily check reports. */
+  const check = async () => {
+    const deps = {
+      worker,
+      state: () => cluster.state,
+      submit: async (it: Command) => cluster.run(it),
+    };
+    await time.until(verifyRepository(deps, cluster.state.repositories.offsite!, access, 1));
+    return cluster.state.repositories.offsite!.alteration;
+  };
+  /** Removes the backup at this place among the newest, behind the cluster's back. */
+  const drop = async (at: number) => time.until(worker.remove(access, (await list())[at]!.backup));
+  return { cluster, store, worker, access, work, beginDay, passDays, endEarly, list, check, drop };
 }
 
 const cancel = (id: string): Command => ({ type: "endBackup", id, backups: [], sentBytes: 0 });
@@ -91,7 +105,8 @@ const mishaps: Record<string, (scene: Awaited<ReturnType<typeof start>>) => Prom
     cluster.ok(goneCommand(cluster.state, cluster.state.backedUp[0]!, left));
   },
   async "days at feature level 1"({ cluster, passDays }) {
-    cluster.state = { ...cluster.state, level: 1 };
+    const backedUp = cluster.state.backedUp.map(({ count: _, ...known }) => known);
+    cluster.state = { ...cluster.state, backedUp, level: 1 };
     await passDays(4);
     cluster.ok({ type: "raiseLevel", expect: 1 });
   },
@@ -107,5 +122,53 @@ for (const [mishap, happen] of Object.entries(mishaps)) {
     assert.equal(backedUp[0]!.fork, undefined);
     const ages = (await scene.list()).map(({ takenMs }) => (wallTimeMs - takenMs) / dayMs);
     assert.deepEqual(ages, [0, 1, 2]);
+    assert.equal(scene.cluster.state.repositories.offsite!.alteration, undefined);
   });
 }
+
+type Remove = (names: readonly string[]) => Promise<void>;
+const failures: Record<string, (remove: Remove) => Remove> = {
+  fails: () => () => Promise.reject(new StoreError("unreachable", "it is down")),
+  "is denied": () => () => Promise.reject(new StoreError("denied", "it is append-only")),
+  "meets the store's lock": () => () => Promise.reject(new StoreError("locked", "it is locked")),
+  "loses its answer": (remove) => async (names) => {
+    await remove(names);
+    throw new StoreError("unreachable", "it is down");
+  },
+  "is cut off by a crash": () => () => new Promise(() => {}),
+};
+
+for (const [failure, broken] of Object.entries(failures)) {
+  test(`only a backup that the store has dropped is reported after an expiry that ${failure}`, async () => {
+    const { store, passDays, check, drop } = await start();
+    await passDays(3);
+    const remove = store.remove.bind(store);
+    const isBackup = (name: string) => name.startsWith("backups/");
+    store.remove = (names) => (names.some(isBackup) ? broken(remove) : remove)(names);
+    await passDays(2);
+    store.remove = remove;
+    assert.equal(await check(), undefined);
+    await drop(1);
+    assert.match((await check()) ?? "", /^1 older backup of volume \w+ is gone/);
+  });
+}
+
+test("a backlog of expired backups goes in one run, and leaves the right count", async () => {
+  const { cluster, store, passDays, list } = await start();
+  const remove = store.remove.bind(store);
+  store.remove = (names) => remove(names.filter((name) => !name.startsWith("backups/")));
+  await passDays(expiringMax + 5);
+  store.remove = remove;
+  await passDays(1);
+  const { count, expiring } = cluster.state.backedUp[0]!;
+  assert.deepEqual([(await list()).length, count, expiring], [3, 3, undefined]);
+});
+
+test("the count outlives a newest backup that the store has dropped", async () => {
+  const { passDays, check, drop } = await start();
+  await passDays(3);
+  await drop(0);
+  assert.equal(await check(), undefined);
+  await drop(1);
+  assert.match((await check()) ?? "", /^1 older backup/);
+});

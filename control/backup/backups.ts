@@ -22,6 +22,7 @@ export class Backups {
   readonly work: RepositoryWork;
   readonly reads: BackupReads;
   readonly #runner: BackupRunner;
+  readonly #upkeep: RepositoryUpkeep;
   readonly #worker: BackupWorker;
   readonly #deps: BackupsDeps;
   /** The repositories whose alteration is being submitted, by id. */
@@ -33,7 +34,7 @@ export class Backups {
     this.work = new RepositoryWork({ ...parts, keys: this.keys });
     this.reads = new BackupReads({ ...parts, keys: this.keys });
     this.#runner = new BackupRunner({ ...parts, keys: this.keys });
-    new RepositoryUpkeep({ ...parts, keys: this.keys });
+    this.#upkeep = new RepositoryUpkeep({ ...parts, keys: this.keys });
     this.#worker = deps.worker;
     this.#deps = deps;
     deps.worker.troubles.onNote = () => this.#recordAlterations();
@@ -71,6 +72,7 @@ export class Backups {
 
   onState(_state: ClusterState): void {
     this.#runner.review();
+    this.#upkeep.onState();
     this.#recordAlterations();
   }
 

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { backupIdStart } from "../../brick/backup/backup-record.ts";
 import type { FoundBackup } from "../../brick/backup/found-backup.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
@@ -5,14 +6,16 @@ import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import { type ClusterState, keptVolume } from "../../brick/cluster/cluster-state.ts";
 import {
   type BackedUpRecord,
+  countAfter,
   damagedIdDigits,
   damagedIdsMax,
   repositoryById,
   workKeyOf,
 } from "../../brick/cluster/records/backups.ts";
+import { claimOf } from "../../brick/cluster/records/labels.ts";
 import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { CommandOf } from "../state/commands.ts";
-import { counted, isAre } from "../state/counted-text.ts";
+import { countCommand, foundCount, gapCommand, goneCount, idsByVolume } from "./backup-counts.ts";
 import type { SealedRepository } from "./repository-keys.ts";
 
 /**
@@ -42,9 +45,7 @@ export async function verifyRepository(
 ): Promise<{ readBytes: number; damaged: (FoundBackup & { goneAfterMs?: number })[] }> {
   // A backup that completes or expires meanwhile is in only one of the two states.
   const before = new Set(state().backedUp.map(idStartOf));
-  const countsBefore = new Map(
-    state().backedUp.map((it) => [it.repository + idStartOf(it), it.count]),
-  );
+  const recordsBefore = state().backedUp;
   const { id } = repository;
   const { alteration } = repositoryById(state(), id) ?? {};
   const workKey = workKeyOf(repository);
@@ -68,59 +69,65 @@ export async function verifyRepository(
   const isListed = damaged.length > 0 && damaged.length <= damagedIdsMax;
   const read = hasFeature(state(), "keptHistory") && {
     checkedTo: (from + share) % 1,
+    hasForeignClaims: found.some((it) => it.clusterId !== state().clusterId && claimOf(it)),
     ...(isListed && { damagedIds: damaged.map(({ backup }) => backup.slice(0, damagedIdDigits)) }),
   };
   await submit({ type: "noteRepository", id, damagedCount: damaged.length, ...read });
+  const tallies = talliesOf(state(), id, recordsBefore, found).flatMap((tally) => {
+    if (!gone.some(({ uuid }) => uuid === tally.known.uuid)) return tally;
+    const { older } = goneCommand(state(), tally.known, found);
+    const known = { ...tally.known, ...older, ...countAfter(tally.known, -1) };
+    return older === null ? [] : { ...tally, known };
+  });
   for (const known of gone) await submit(goneCommand(state(), known, found));
-  const counts = countsOf(state(), found);
-  const gaps = state().backedUp.filter(
-    (known) =>
-      known.repository === id &&
-      known.count === countsBefore.get(id + idStartOf(known)) &&
-      (counts[known.uuid] ?? 0) < (known.count ?? 0),
-  );
-  if (gaps.length > 0) {
-    const { uuid, count } = gaps[0]!;
-    await submit(gapCommand(state(), id, uuid, count! - (counts[uuid] ?? 0), gaps.length - 1));
-  } else if (
+  const gap = gapCommand(state(), id, tallies);
+  if (gap !== null) await submit(gap);
+  else if (
     verified.isSound &&
     alteration &&
     alteration === repositoryById(state(), id)?.alteration
   ) {
     await submit({ type: "noteAlteration", id, text: "" });
   }
-  for (const known of gaps) await submit(countCommand(known, counts[known.uuid] ?? 0));
+  for (const tally of tallies) {
+    const isWrong = goneCount(tally) > 0 || tally.known.count === undefined;
+    if (!isWrong || !hasFeature(state(), "watchedStores")) continue;
+    await submit(countCommand(tally.known, foundCount(tally)));
+  }
   return { readBytes: verified.readBytes, damaged };
 }
 
-/** How many backups this cluster has made of each volume, by uuid. */
-export function countsOf(state: ClusterState, found: readonly FoundBackup[]) {
-  const counts: Record<string, number> = {};
-  for (const { uuid, clusterId } of found) {
-    if (clusterId === state.clusterId) counts[uuid] = (counts[uuid] ?? 0) + 1;
+/** Counts the backups of the volumes that have no count yet, as after an upgrade. */
+export async function countUncounted(
+  { state, submit }: Pick<VerifyDeps, "state" | "submit">,
+  repository: SealedRepository,
+  list: () => Promise<readonly FoundBackup[]>,
+): Promise<void> {
+  const before = state().backedUp;
+  const listed = await list();
+  if (workKeyOf(repository) !== workKeyOf(repositoryById(state(), repository.id))) return;
+  for (const tally of talliesOf(state(), repository.id, before, listed)) {
+    const { known } = tally;
+    if (known.count !== undefined || !state().backedUp.includes(known)) continue;
+    await submit(countCommand(known, foundCount(tally)));
   }
-  return counts;
 }
 
-export function countCommand(
-  { repository, snapshot, uuid }: BackedUpRecord,
-  count: number,
-): CommandOf<"countBackups"> {
-  return { type: "countBackups", repository, snapshot, counts: [{ uuid, count }] };
-}
-
-/** Reports that repository `id` lacks backups of a volume, and of `othersCount` more volumes. */
-export function gapCommand(
+/** The records of repository `id` that are as they were `before` the listing, with its result. */
+function talliesOf(
   state: ClusterState,
   id: string,
-  uuid: string,
-  goneCount: number,
-  othersCount: number,
-): CommandOf<"noteAlteration"> {
-  const backups = `${counted(goneCount, "older backup")} of volume ${keptVolume(state, uuid)?.name ?? uuid}`;
-  const others = othersCount > 0 ? `, and some of ${counted(othersCount, "other volume")}` : "";
-  const text = `${backups} ${isAre(goneCount)} gone${others}; this cluster did not ask for that`;
-  return { type: "noteAlteration", id, text };
+  before: readonly BackedUpRecord[],
+  listed: readonly FoundBackup[],
+) {
+  // The end of a run adds its backup to the count.
+  const running = new Set(Object.values(state.backupRuns).map(({ snapshot }) => snapshot));
+  const ended = listed.filter(({ snapshot }) => !running.has(snapshot));
+  const idsOf = idsByVolume(state, ended);
+  const earlier = new Map(before.map((known) => [known.repository + known.uuid, known]));
+  return state.backedUp
+    .filter((known) => isDeepStrictEqual(known, earlier.get(id + known.uuid)))
+    .map((known) => ({ known, found: idsOf(known.uuid) }));
 }
 
 /**

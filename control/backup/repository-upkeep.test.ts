@@ -45,6 +45,7 @@ test("a repository is pruned and verified daily, with a retry an hour after a fa
         },
         keys: { accessTo: ({ address }) => ({ address }) as never },
         worker: {
+          list: () => answer([]),
           prune() {
             assert.equal(self, serving);
             prunedHours.push(Math.floor(time.nowMs / hourMs));
@@ -100,6 +101,7 @@ test("a place that a repository leaves during a prune does not judge the new one
       submit: async (command) => scene.ok(command),
       keys: { accessTo: () => ({ address }) as never },
       worker: {
+        list: async () => [],
         async prune() {
           scene.ok({ type: "changeRepository", ...reach, ...change });
           return { freedBytes: 0, laterBytes: 0 };

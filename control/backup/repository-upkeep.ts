@@ -5,14 +5,15 @@ import { workKeyOf } from "../../brick/cluster/records/backups.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Platform } from "../../brick/platform/platform.ts";
 import type { Worker, Workers } from "../../brick/platform/workers.ts";
+import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { type VerifyDeps, verifyRepository } from "./missing-backups.ts";
+import { countUncounted, type VerifyDeps, verifyRepository } from "./missing-backups.ts";
 
 export interface RepositoryUpkeepDeps extends VerifyDeps {
   readonly platform: Platform;
   readonly workers: Workers;
   readonly self: BrickNumber;
-  readonly worker: Pick<BackupWorker, "prune" | "verify">;
+  readonly worker: Pick<BackupWorker, "list" | "prune" | "verify">;
   readonly keys: { accessTo(repository: RepositoryRecord): RepositoryAccess | null };
 }
 
@@ -33,28 +34,53 @@ export class RepositoryUpkeep {
   readonly #deps: RepositoryUpkeepDeps;
   readonly #loop: Worker;
   readonly #tending = new Set<string>();
+  /** The repositories that this brick counts the backups of, as of the last state. */
+  #watched = "";
 
   constructor(deps: RepositoryUpkeepDeps) {
     this.#deps = deps;
     this.#loop = deps.workers.add("prune and verify", () => this.#begin(), checkEveryMs);
   }
 
+  /** Counting begins at once when the feature level rises, or this brick takes over. */
+  onState(): void {
+    if (!hasFeature(this.#deps.state(), "watchedStores")) return;
+    const served = this.#served();
+    const watched = served.map(workKeyOf).join();
+    if (watched !== this.#watched && served.some((it) => this.#lacksCounts(it))) this.#loop.wake();
+    this.#watched = watched;
+  }
+
+  #served(): RepositoryRecord[] {
+    const state = this.#deps.state();
+    return Object.values(state.repositories).filter(
+      (repository) => workerBrickOf(state, repository) === this.#deps.self,
+    );
+  }
+
+  #lacksCounts({ id }: RepositoryRecord): boolean {
+    const state = this.#deps.state();
+    return (
+      hasFeature(state, "watchedStores") &&
+      state.backedUp.some(({ repository, count }) => repository === id && count === undefined)
+    );
+  }
+
   #begin(): number {
-    const { platform, self, state } = this.#deps;
-    for (const repository of Object.values(state().repositories)) {
+    const { platform } = this.#deps;
+    for (const repository of this.#served()) {
       // A last run in the future means that the clock was ahead.
       const isDue = Math.abs(platform.clock.wallMs() - repository.tendedMs) >= everyMs;
-      const isOurs = workerBrickOf(state(), repository) === self;
       const key = workKeyOf(repository);
-      if (!isDue || !isOurs || this.#tending.has(key)) continue;
+      if (!(isDue || this.#lacksCounts(repository)) || this.#tending.has(key)) continue;
       this.#tending.add(key);
-      const tended = this.#loop.during(this.#tend(repository));
+      const tended = this.#loop.during(this.#tend(repository, isDue));
       void tended.finally(() => this.#tending.delete(key));
     }
     return checkEveryMs;
   }
 
-  async #tend(repository: RepositoryRecord): Promise<void> {
+  async #tend(repository: RepositoryRecord, isDue: boolean): Promise<void> {
     const { platform, keys, worker } = this.#deps;
     const { id, name } = repository;
     const access = keys.accessTo(repository);
@@ -65,6 +91,13 @@ export class RepositoryUpkeep {
       platform.log(`backups: ${name} cannot be ${what} now: ${why}`, "warn");
     };
     const done = (what: string) => () => this.#loop.noteProgress(`${id} ${what}`);
+    if (this.#lacksCounts(repository)) {
+      await countUncounted(this.#deps, repository, () => worker.list(access)).then(
+        done("counted"),
+        logFailure("counted"),
+      );
+    }
+    if (!isDue) return;
     // Verify even if pruning fails: a repository may forbid the cluster to delete anything.
     await worker.prune(access, false).then(done("pruned"), logFailure("pruned"));
     await verifyRepository(this.#deps, repository, access, readShare).then(

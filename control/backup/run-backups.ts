@@ -1,6 +1,5 @@
 import { protection as protectionSchema } from "../../brick/backup/backup-record.ts";
 import { oversizeText } from "../../brick/backup/digest.ts";
-import type { BackupCounts } from "../../brick/backup/retention.ts";
 import type { KnownSeries } from "../../brick/backup/series.ts";
 import { isRefusal, StoreError } from "../../brick/backup/store/backup-store.ts";
 import type {
@@ -35,7 +34,8 @@ import { backupFaultMax } from "../state/backups/backup-schema.ts";
 import type { CommandResult } from "../state/command-result.ts";
 import type { Command } from "../state/commands.ts";
 import { selectorScheduleById } from "../state/schedules/coverage.ts";
-import { countsOf, gapCommand } from "./missing-backups.ts";
+import { idsByVolume } from "./backup-counts.ts";
+import { expireAndCount } from "./expire-backups.ts";
 import type { RepositoryKeys } from "./repository-keys.ts";
 import { storeFaultText } from "./store-fault.ts";
 
@@ -191,7 +191,7 @@ export class BackupRunner {
       if (!(await this.#end(active, done))) return;
       // This brick's copy of the state may still list the run, so keep it from starting again.
       this.#pauses.set(run.id, { failures: 0, untilMs: Number.POSITIVE_INFINITY });
-      await this.#count(run, before, await this.#expire(run, repository, done));
+      await this.#expire(run, repository, done, before);
     } catch (error) {
       const why = storeFaultText(error, repository.address, this.#deps.self);
       if (!abort.signal.aborted) this.#loop.noteError(`${repository.name}: ${why}`, error, run.id);
@@ -314,65 +314,40 @@ export class BackupRunner {
     }
   }
 
-  /**
-   * Deletes the backups that the schedule's retention rule does not keep. Returns the counts of
-   * the volumes' backups: null if it could delete nothing, and none if it was interrupted.
-   */
+  /** Deletes the backups that the schedule's retention rule does not keep, and counts the rest. */
   async #expire(
     run: BackupRunRecord,
     repository: RepositoryRecord,
     done: BackupRunDone,
-  ): Promise<BackupCounts | null> {
-    const { state, keys, worker } = this.#deps;
+    before: ClusterState,
+  ): Promise<void> {
+    const { state, submit, keys, worker } = this.#deps;
     const access = keys.accessTo(repository);
+    if (access === null) return;
     const retention = retentionOf(state(), run);
-    if (retention === undefined || access === null) return null;
+    const known = seriesAfter(state(), run, done);
+    const expire =
+      retention &&
+      ((only?: readonly string[]) => {
+        const used = [...backupsInUse(state(), repository.id).keys()];
+        const { clusterId, clusterTimeMs: nowMs, wallTimeMs: dateMs } = state();
+        const uuids = retention.uuids.filter((uuid) => uuid in known);
+        const kept = { ...retention, clusterId, uuids, known, nowMs, dateMs, used, only };
+        return worker.expire(access, kept);
+      });
+    const list = async () => {
+      const idsOf = idsByVolume(state(), await worker.list(access));
+      return Object.keys(known).map((uuid) => ({ uuid, found: idsOf(uuid), due: [] }));
+    };
     try {
-      const used = [...backupsInUse(state(), repository.id).keys()];
-      const { clusterId, clusterTimeMs: nowMs, wallTimeMs: dateMs } = state();
-      const known = seriesAfter(state(), run, done);
-      const uuids = retention.uuids.filter((uuid) => uuid in known);
-      const kept = { ...retention, clusterId, uuids, known, nowMs, dateMs, used };
-      return await worker.expire(access, kept);
+      await expireAndCount({ state, submit, expire, list }, run, before);
     } catch (error) {
       // The next backup retries, and some repositories forbid deletes on purpose.
       const why = storeFaultText(error, repository.address, this.#deps.self);
       const text = `old backups in ${repository.name} cannot be expired: ${why}`;
       this.#loop.noteError(text, error, run.id);
       this.#deps.platform.log(`backups: ${text}`, "warn");
-      return error instanceof StoreError && error.fault === "denied" ? null : [];
     }
-  }
-
-  /** Reports backups that have vanished since the state `before` the run's end, and counts anew. */
-  async #count(
-    { repository: id, snapshot, uuids }: BackupRunRecord,
-    before: ClusterState,
-    expired: BackupCounts | null,
-  ): Promise<void> {
-    const { state, submit } = this.#deps;
-    if (!hasFeature(state(), "watchedStores")) return;
-    const found = expired ?? (await this.#listedCounts(id, uuids).catch(() => []));
-    const gaps = found.flatMap(({ uuid, foundCount }) => {
-      const goneCount = (newestBackup(before, uuid, id)?.count ?? -1) + 1 - foundCount;
-      return goneCount > 0 ? { uuid, goneCount } : [];
-    });
-    const [gap, ...others] = gaps;
-    if (gap) await submit(gapCommand(state(), id, gap.uuid, gap.goneCount, others.length));
-    const counts = found.map(({ uuid, leftCount }) => ({ uuid, count: leftCount }));
-    if (counts.length > 0) await submit({ type: "countBackups", repository: id, snapshot, counts });
-  }
-
-  async #listedCounts(id: string, uuids: readonly string[]): Promise<BackupCounts> {
-    const { state, keys, worker } = this.#deps;
-    const repository = repositoryById(state(), id);
-    const access = repository && keys.accessTo(repository);
-    if (!access) return [];
-    const counts = countsOf(state(), await worker.list(access));
-    return uuids.map((uuid) => {
-      const count = counts[uuid] ?? 0;
-      return { uuid, foundCount: count, leftCount: count };
-    });
   }
 
   /** Schedules a retry, and returns how often the run has failed on this brick. */

@@ -74,6 +74,14 @@ export const backupStateMutants: readonly Mutant[] = [
       scenario: "a backup runs once, even if the cluster state is slow to record its completion",
     },
   ]),
+  ...inFile("control/backup/backup-expiry.test.ts", [
+    {
+      name: "a backup that could not be expired hides one that the store has dropped",
+      file: "control/backup/backup-counts.ts",
+      text: "!known.expiring?.includes(backup)",
+      instead: "true",
+    },
+  ]),
   ...inFile("control/backup/repository-upkeep.test.ts", [
     {
       name: "each daily check reads the same share",

@@ -3,7 +3,7 @@ import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source
 import type { Progress } from "../../metrics/progress.ts";
 import type { Protection } from "../backup-record.ts";
 import type { FoundBackup } from "../found-backup.ts";
-import type { BackupCounts, Retention } from "../retention.ts";
+import type { BackupsLeft, Retention } from "../retention.ts";
 import type { KnownSeries } from "../series.ts";
 import { StoreError } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
@@ -42,7 +42,7 @@ export interface BackupWorker {
   /** Locks a backup against deletion; a longer lock is kept. True if the store enforces it. */
   lock(access: RepositoryAccess, backup: string, untilMs: number): Promise<boolean>;
   /** Applies the retention rule. A volume's newest backup, and locked or used ones, are kept. */
-  expire(access: RepositoryAccess, kept: KeptBackups): Promise<BackupCounts>;
+  expire(access: RepositoryAccess, kept: KeptBackups): Promise<BackupsLeft>;
   /** Frees the data that no backup uses any more. `isNow` skips the day of waiting (prune.ts). */
   prune(
     access: RepositoryAccess,

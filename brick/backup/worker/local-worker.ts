@@ -12,7 +12,7 @@ import { prune, pruneNow } from "../prune.ts";
 import { DamagedBackupError, Repository, unlessDamagedBackup } from "../repository.ts";
 import { type Guide, readRepositoryFile, writeRepositoryFile } from "../repository-file.ts";
 import {
-  type BackupCounts,
+  type BackupsLeft,
   backupsOf,
   expireBackups,
   listBackups,
@@ -172,7 +172,7 @@ export class LocalWorker implements BackupWorker {
     );
   }
 
-  expire(access: RepositoryAccess, kept: KeptBackups): Promise<BackupCounts> {
+  expire(access: RepositoryAccess, kept: KeptBackups): Promise<BackupsLeft> {
     const rule = { ...kept, used: kept.used.map((backup) => backupsFolder + backup) };
     return this.#with(access, (repository) => expireBackups(repository, kept, rule));
   }

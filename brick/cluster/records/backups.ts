@@ -36,6 +36,8 @@ export interface RepositoryRecord {
   readonly damagedIds?: readonly string[];
   /** Where the next check begins to read, as a share of the data from 0 to 1. */
   readonly checkedTo?: number;
+  /** Whether the last check found backups that another cluster has made of Kubernetes claims. */
+  readonly hasForeignClaims?: boolean;
   /** The snapshots of the last runs that were abandoned, and may have left backups. */
   readonly abandoned?: readonly string[];
   /** What the store has altered or dropped since the last sound, full verification. */
@@ -98,8 +100,20 @@ export interface BackedUpRecord {
   readonly fork?: { readonly foundMs: number; readonly firstSequence: number };
   /** The schedules that have made backups here: a selector's id, or "" if one names the volume. */
   readonly madeBy?: readonly string[];
-  /** How many backups of the volume the store must have. Absent while some may be expiring. */
+  /** How many backups of the volume the store must have. Absent until the first listing. */
   readonly count?: number;
+  /** The ids of the backups that an expiry may have deleted. They are not in `count`. */
+  readonly expiring?: readonly string[];
+}
+
+/** An expiry deletes at most this many backups of a volume in one step. */
+export const expiringMax = 32;
+
+/** The fields `count` and `expiring` of a record, after `change` more backups. */
+export function countAfter(known: BackedUpRecord | undefined, change: number) {
+  const { count, expiring } = known ?? {};
+  if (count === undefined) return {};
+  return { count: Math.max(0, count + change), ...(expiring && { expiring }) };
 }
 
 /** A volume whose last backup run to a repository failed. */

@@ -20,7 +20,8 @@ import { inheritedLabels, type Labels } from "../../../brick/cluster/records/lab
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
-import { countCommand, goneCommand } from "../../backup/missing-backups.ts";
+import { countCommand } from "../../backup/backup-counts.ts";
+import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import { backupKey } from "../../health/concerns.ts";
 import { mappedBytes } from "../../node/brick-stats.ts";
@@ -156,12 +157,12 @@ export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<
       id === repository.id && chosen.backup.startsWith(backupIdStart(snapshot, uuid)),
   );
   const left = all.filter((backup) => backup !== chosen);
+  const newest = newestBackup(state, chosen.uuid, repository.id);
+  const isCounted =
+    chosen.clusterId === state.clusterId && !newest?.expiring?.includes(chosen.backup);
   if (known !== undefined) await admin.submit(goneCommand(state, known, left));
-  const newest = newestBackup(admin.state, chosen.uuid, repository.id);
-  // An older backup that becomes the newest takes over the count. A later one has its own.
-  const count = (known && newest && newest.takenMs <= known.takenMs ? known : newest)?.count;
-  if (newest && count !== undefined && chosen.clusterId === state.clusterId) {
-    await admin.change(countCommand(newest, Math.max(0, count - 1)));
+  else if (newest?.count !== undefined && isCounted) {
+    await admin.change(countCommand(newest, Math.max(0, newest.count - 1)));
   }
   return backupView(repository.name, chosen);
 }

@@ -15,8 +15,10 @@ import {
   type BackedUpRecord,
   type BackupRunRecord,
   backupSnapshotIds,
+  countAfter,
   damagedIdDigits,
   damagedIdsMax,
+  expiringMax,
   type GivenUpRecord,
   newestBackup,
   type RepositoryRecord,
@@ -64,6 +66,7 @@ const sealedMax = 32_768;
 /** The most abandoned runs that a repository's record remembers. */
 const abandonedMax = 256;
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
+const expiring = z.array(clientId).max(expiringMax).readonly();
 
 /** The settings for connecting to a repository. */
 const reach = {
@@ -106,6 +109,7 @@ export const backupCommands = {
     damagedCount: counter,
     damagedIds: z.array(z.string().max(damagedIdDigits)).max(damagedIdsMax).optional(),
     checkedTo: z.number().min(0).max(1).optional(),
+    hasForeignClaims: z.boolean().optional(),
   }),
   /** Records what the store has altered or dropped. "" means that it is sound again. */
   noteAlteration: plainCommand(noteAlteration, {
@@ -117,7 +121,7 @@ export const backupCommands = {
     repository: clientId,
     snapshot: clientId,
     counts: z
-      .array(z.object({ uuid: clientId, count: counter }))
+      .array(z.object({ uuid: clientId, count: counter, expiring: expiring.optional() }))
       .max(snapshotVolumesMax)
       .readonly(),
   }),
@@ -274,15 +278,16 @@ function changeRepository(
 
 function noteRepository(
   state: ClusterState,
-  { id, damagedCount, damagedIds, checkedTo }: CommandOf<"noteRepository">,
+  { id, damagedCount, damagedIds, checkedTo, hasForeignClaims }: CommandOf<"noteRepository">,
 ): Applied {
   const repository = repositoryById(state, id);
   if (repository === undefined) return noRepository(state, id);
   const tendedMs = state.wallTimeMs;
   const read = checkedTo !== undefined && { checkedTo };
+  const claims = hasForeignClaims !== undefined && { hasForeignClaims };
   const { damagedIds: _earlier, ...rest } = repository;
   const damage = { damagedCount, ...(damagedIds && { damagedIds }) };
-  return done(withRepository(state, { ...rest, tendedMs, ...damage, ...read }));
+  return done(withRepository(state, { ...rest, tendedMs, ...damage, ...read, ...claims }));
 }
 
 function noteAlteration(state: ClusterState, { id, text }: CommandOf<"noteAlteration">): Applied {
@@ -294,15 +299,18 @@ function noteAlteration(state: ClusterState, { id, text }: CommandOf<"noteAltera
 }
 
 function countBackups(state: ClusterState, command: CommandOf<"countBackups">): Applied {
-  const counts = new Map(command.counts.map(({ uuid, count }) => [uuid, count]));
+  const counts = new Map(command.counts.map((it) => [it.uuid, it]));
   const isMeant = ({ repository, snapshot, uuid }: BackedUpRecord) =>
     repository === command.repository && snapshot === command.snapshot && counts.has(uuid);
   if (!state.backedUp.some(isMeant)) {
     return refuse(state, "stale", `the backup of snapshot ${command.snapshot} is not the newest`);
   }
-  const backedUp = state.backedUp.map((known) =>
-    isMeant(known) ? { ...known, count: counts.get(known.uuid)! } : known,
-  );
+  const backedUp = state.backedUp.map((known) => {
+    if (!isMeant(known)) return known;
+    const { expiring: _earlier, ...rest } = known;
+    const { count, expiring = [] } = counts.get(known.uuid)!;
+    return { ...rest, count, ...(expiring.length > 0 && { expiring }) };
+  });
   return done({ ...state, backedUp });
 }
 
@@ -480,14 +488,14 @@ function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applie
     ({ uuid, digest, firstSequence }) => {
       const takenMs = taken!.volumes[uuid]?.takenMs ?? taken!.takenMs;
       const { isNoBase } = run;
-      const fork = firstSequence
-        ? { foundMs: state.wallTimeMs, firstSequence }
-        : newestBackup(state, uuid, repository)?.fork;
+      const earlier = newestBackup(state, uuid, repository);
+      const fork = firstSequence ? { foundMs: state.wallTimeMs, firstSequence } : earlier?.fork;
       const madeBy = schedulesAfter(state, run, uuid);
       const more = {
         ...(isNoBase && { isNoBase }),
         ...(fork && { fork }),
         ...(madeBy && { madeBy }),
+        ...countAfter(earlier, 1),
       };
       return { uuid, repository, snapshot, digest, takenMs, ...more };
     },
@@ -527,8 +535,9 @@ function noteBackupGone(state: ClusterState, command: CommandOf<"noteBackupGone"
   if (others.length === state.backedUp.length) {
     return refuse(state, "no_change", `the backup of snapshot ${snapshot} is not the newest`);
   }
-  const { fork, madeBy } = newestBackup(state, uuid, repository)!;
-  const lasting = { ...(fork && { fork }), ...(madeBy && { madeBy }) };
+  const gone = newestBackup(state, uuid, repository)!;
+  const { fork, madeBy } = gone;
+  const lasting = { ...(fork && { fork }), ...(madeBy && { madeBy }), ...countAfter(gone, -1) };
   const backedUp =
     older === null ? others : [...others, { uuid, repository, ...older, ...lasting }];
   return done(withoutIdleSnapshots(state, { ...state, backedUp }));

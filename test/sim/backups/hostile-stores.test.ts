@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { rootCertificates } from "node:tls";
 import { type FoundObject, StoreError } from "../../../brick/backup/store/backup-store.ts";
 import { type HostileStore, lieKinds } from "../../../brick/backup/store/testing/hostile-store.ts";
+import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { warningsIn } from "../../../control/api/client/api-call.ts";
 import { timeOf } from "../../../control/api/resources/fields.ts";
@@ -197,7 +198,11 @@ test("a backup that its store has dropped is reported, and is no longer the last
     after: first[0]!.lastGoodAt,
   });
   assert.match(await problemsOf(site), /1 backup in repository r0 .* gone/);
-  assert.deepEqual(await status(), first);
+  assert.match(await problemsOf(site), /1 older backup of volume disk0 is gone/);
+  assert.deepEqual(
+    (await status()).map(({ problems: _, ...rest }) => rest),
+    first,
+  );
 });
 
 test("a store cannot keep a backup out of a verification and yet list it afterwards", async () => {
@@ -525,6 +530,24 @@ test("a store cannot drop an older backup unnoticed after the newest was deleted
   assert.ok(await deleteNewest(site));
   await upkeep(site, "verify");
   assert.doesNotMatch(await problemsOf(site), /repository_altered/);
+  objects.delete([...objects.keys()].find((name) => name.startsWith("backups/"))!);
+  await upkeep(site, "verify");
+  assert.match(await problemsOf(site), /1 older backup of volume disk0 is gone/);
+});
+
+test("a store cannot drop an older backup unnoticed once an upgrade is finished", async () => {
+  let levels = { ...ownLevels, newest: 1 };
+  const size = { bricks: 1, copies: 1, levelsOf: () => levels };
+  const site = await begin(["/srv/0"], undefined, true, size);
+  const { objects } = site.stores[0]!;
+  for (let count = 0; count < 2; count += 1) {
+    await write(site);
+    assert.ok(await backUp(site));
+  }
+  levels = ownLevels;
+  await site.cluster.reboot(1);
+  await site.cluster.api("POST /v1/upgrade/finish");
+  await site.cluster.run(second);
   objects.delete([...objects.keys()].find((name) => name.startsWith("backups/"))!);
   await upkeep(site, "verify");
   assert.match(await problemsOf(site), /1 older backup of volume disk0 is gone/);

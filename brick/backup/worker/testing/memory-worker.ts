@@ -97,16 +97,23 @@ export class MemoryWorker implements BackupWorker {
     return true;
   }
 
-  async expire(access: RepositoryAccess, { uuids, keep, used }: KeptBackups) {
+  async expire(access: RepositoryAccess, { uuids, keep, used, only, clusterId }: KeptBackups) {
+    const left = [];
     for (const uuid of uuids) {
-      const [newest, ...others] = (await this.list(access)).filter((found) => found.uuid === uuid);
+      const listed = async () => (await this.list(access)).filter((found) => found.uuid === uuid);
+      const [newest, ...others] = await listed();
       const kept = keptBy(keep, newest === undefined ? [] : [newest, ...others]);
+      const due: string[] = [];
       for (const older of others) {
-        const isNeeded = kept.includes(older) || used.includes(older.backup);
-        if (older.lockedUntilMs === 0 && !isNeeded) await this.remove(access, older.backup);
+        if (kept.includes(older) || used.includes(older.backup) || older.lockedUntilMs > 0)
+          continue;
+        if (only?.includes(older.backup) ?? true) await this.remove(access, older.backup);
+        else due.push(older.backup);
       }
+      const own = (await listed()).filter((found) => found.clusterId === clusterId);
+      left.push({ uuid, found: own.map(({ backup }) => backup), due });
     }
-    return [];
+    return left;
   }
 
   async prune(access: RepositoryAccess) {
