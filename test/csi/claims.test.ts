@@ -191,6 +191,15 @@ test("an empty cluster gets a namespace's newest backups, and none of other proj
     nodeA.using(controller, (await next.show("pvc-db")).uuid, (disk) => disk.read());
   const added = await run(next, "repository create offsite --recovery-file -", recoveryFile);
   assert.match(added.stdout, /^repository offsite is at .*\n$/, added.stderr);
+  const isHeld = (path: string) =>
+    assertFails(
+      controller.create("pvc-early", claim(path)),
+      "FAILED_PRECONDITION",
+      /claim restore/,
+    );
+  await isHeld("shop/db");
+  await controller.create("pvc-forged", claim("shop/forged"));
+  await controller.calls.DeleteVolume({ volumeId: (await next.show("pvc-forged")).uuid });
   await assert.rejects(endisk("claim restore shop db typo", next), /no backup of typo/);
   await endisk(`claim restore shop db --at ${betweenMs}`, next);
   assert.equal(await readThere(), "old");
@@ -206,6 +215,8 @@ test("an empty cluster gets a namespace's newest backups, and none of other proj
   assert.deepEqual(await manifests(next, "restore shop"), items);
   assert.equal(await readThere(), "new");
 
+  // The volume is back, but Kubernetes may not have bound it yet.
+  await isHeld("shop/vm");
   await assert.rejects(endisk("claim undelete shop vm", next), /found no deleted volume/);
   const restored = await next.show("pvc-db");
   assert.partialDeepStrictEqual(restored, {
@@ -227,6 +238,8 @@ test("an empty cluster gets a namespace's newest backups, and none of other proj
 
   await controller.calls.ControllerExpandVolume({ volumeId: restored.uuid, ...range(GiB) });
   await controller.calls.DeleteVolume({ volumeId: restored.uuid });
+  const volumeId = await controller.create("pvc-anew", claim("shop/db"));
+  await controller.calls.DeleteVolume({ volumeId });
   await assert.rejects(endisk("claim restore shop", next), /several clusters/);
   await endisk(`claim restore shop --cluster ${(await next.bricks.status()).clusterId}`, next);
   assert.equal(await readThere(), "new");

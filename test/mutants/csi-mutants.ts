@@ -39,6 +39,13 @@ export const csiMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/csi/claims.test.ts", [
     {
+      name: "csi: a claim that is deployed before its restore gets an empty volume",
+      file: volumes,
+      text: "await requireNewClaim(cluster, fields.labels)",
+      instead: "await null",
+      scenario: "an empty cluster gets a namespace's newest backups, and none of other projects",
+    },
+    {
       name: "csi: the clones of one volume hold up all other calls",
       file: volumes,
       text: "KeyedTurns(3)",

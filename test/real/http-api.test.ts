@@ -175,6 +175,7 @@ const calls: readonly (readonly [
   ["POST /v1/backups", { volumes: ["copy"], repository: "usb" }],
   ["GET /v1/backup-status", {}],
   ["GET /v1/backup-status/missing", {}],
+  ["GET /v1/backups/unrestored", { claim: "shop/db" }],
   ["POST /v1/backups/accept-loss", { volume: "a" }],
   ["POST /v1/backups/cancel", { repository: "usb" }],
   ["GET /v1/backups", { repository: "usb" }],

@@ -42,3 +42,8 @@ export function claimOf({ labels = {} }: Labelled): string | undefined {
   if (claim === undefined) return undefined;
   return printable(namespace === undefined ? claim : `${namespace}/${claim}`);
 }
+
+/** Whether the CSI driver has made this very volume, or has given it to a pod. No copy says so. */
+export function wasUsedByClaim(volume: Labelled): boolean {
+  return hasLabel(volume, "csi/request") || hasLabel(volume, "csi/published");
+}

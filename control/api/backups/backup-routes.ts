@@ -20,7 +20,7 @@ import {
   storeCheck,
 } from "../resources/backup-resources.ts";
 import { job, volume } from "../resources/cluster-resources.ts";
-import { about, knownTime, listOf } from "../resources/fields.ts";
+import { about, knownTime, listOf, time } from "../resources/fields.ts";
 import { selectorField } from "../snapshots/selectors.ts";
 import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
@@ -44,9 +44,12 @@ import {
   repositoryView,
   work,
 } from "./repositories.ts";
+import { unrestoredBackupMs } from "./unrestored-claims.ts";
 
 /** The most damaged backups that a verify job lists. Its result must fit in the brick's report. */
 const damagedShownMax = 100;
+/** Two names of Kubernetes, and a slash. */
+const claimCharactersMax = 2 * 253 + 1;
 
 const named = z.object({ name: repositoryName });
 const chosen = z.object({
@@ -205,6 +208,18 @@ export const backupRoutes = {
       const page = pageOf(found, ({ takenMs, backup }) => newestFirst(takenMs, backup), input);
       return { ...page, items: page.items.map((backup) => backupView(input.repository, backup)) };
     },
+  }),
+  "GET /v1/backups/unrestored": route({
+    summary: "Tell whether a Kubernetes claim has a backup by another cluster, and is not back yet",
+    role: "viewer",
+    forProjects: true,
+    input: z.object({ claim: about(z.string().max(claimCharactersMax), "as NAMESPACE/NAME") }),
+    reply: z.object({
+      takenAt: about(time.optional(), "that of the newest such backup in the caller's project"),
+    }),
+    act: async (admin, { claim }) => ({
+      takenAt: knownTime(await unrestoredBackupMs(admin, claim)),
+    }),
   }),
   "POST /v1/backups": route({
     summary: "Start a crash-consistent backup of volumes as they are now",

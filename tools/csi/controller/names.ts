@@ -15,6 +15,8 @@ export const labelKeys = {
   group: "csi/group",
   /** When `endisk claim undelete` brought the volume back, in ISO 8601. */
   undeleted: "csi/undeleted",
+  /** Marks a volume that the driver has not made, such as a restored one, once a pod has it. */
+  published: "csi/published",
 } as const;
 
 const nameBytesMax = 128;

@@ -17,6 +17,7 @@ import {
 import type { ControllerRequest } from "../specification.ts";
 import { useOf, type VolumeUse } from "../volume-use.ts";
 import { type Cluster, findVolume, requireVolume, unwrap } from "./cluster.ts";
+import { noteUse } from "./lost-claims-io.ts";
 
 /**
  * A publication is a grant on the volume's access list (see publication.ts). The grant's note keeps
@@ -56,6 +57,7 @@ export async function publishVolume(
     const message = `volume ${volume.name} is published to node ${node.name} with another access mode or format; unpublish it first`;
     throw new CsiError("ALREADY_EXISTS", message);
   }
+  await noteUse(cluster, volume);
   const all = unwrap(await cluster.api("GET /v1/volumes/{name}/portals", { name: volumeId }));
   const portals = choosePortals(all, { ownAddresses: [], isClusterHere: true, used: [] });
   const publicKey = published.controllerKey;

@@ -17,6 +17,7 @@ import {
   unwrap,
   unwrapFound,
 } from "./cluster.ts";
+import { requireNewClaim } from "./lost-claims-io.ts";
 import { labelKeys, namingOf } from "./names.ts";
 import { holderText } from "./publishing.ts";
 import { findMember } from "./snapshots.ts";
@@ -65,6 +66,7 @@ export async function createVolume(cluster: Cluster, request: ControllerRequest<
       ...(sourceId !== null && { [labelKeys.source]: sourceId }),
     },
   } as const;
+  if (source === null) await requireNewClaim(cluster, fields.labels);
   const made = await (source === null
     ? cluster.api("POST /v1/volumes", { ...fields, name, sizeBytes: emptyBytes, encrypt })
     : cloneTurns.run(sourceId!, () =>
