@@ -1,4 +1,4 @@
-import type { ClusterState } from "../../cluster/cluster-state.ts";
+import type { BrickRecord, ClusterState } from "../../cluster/cluster-state.ts";
 import type { ClusterDebt } from "../../cluster/placement/debt.ts";
 import { domainsOf } from "../../cluster/placement/failure-domain.ts";
 import {
@@ -15,10 +15,13 @@ import { type CompactionPlan, hasSlack } from "./compaction-plan.ts";
  * space of used bricks. So bricks are ranked by their free share, and those two kinds get a lead.
  */
 
-/** A holder keeps its copy until another brick has this share of its capacity more free. */
-const holderLead = 1 / 16;
-/** The gateway's brick gets a copy unless it is this much fuller than a holder. */
-const gatewayLead = 1 / 64;
+/**
+ * A holder's lead, as a share of its capacity, is drawn from this range. So the more another brick
+ * has free, the more copies move there, and late reports of space cause no swings.
+ */
+const holderLeadMin = 1 / 64;
+const holderLeadMax = 1 / 8;
+const gatewayLead = 1 / 32;
 
 export interface Placing {
   readonly state: ClusterState;
@@ -28,7 +31,7 @@ export interface Placing {
   readonly gateway: BrickNumber | undefined;
   /** No host waits for the compaction, so it may bring a copy to the gateway at any cost. */
   readonly isIdle: boolean;
-  /** From 0 to 1. It raises the holders' lead, so that their copies leave only gradually. */
+  /** A random number from 0 to 1. */
   readonly chance: number;
 }
 
@@ -46,17 +49,12 @@ export function compactionOrder(plan: CompactionPlan, placing: Placing): BrickNu
   const isLocal = (brick: BrickNumber) =>
     gateway !== undefined && machineOf(brick) === machineOf(gateway);
   const local = main.holders.find(isLocal) ?? gateway;
-  const leadOf = (brick: BrickNumber) => {
-    const lead = holderLead * (1 + chance);
-    if (brick !== local) return main.holders.includes(brick) ? lead : 0;
-    return main.holders.includes(brick) ? 2 * holderLead : lead + gatewayLead;
-  };
-  const order = emptiestOrder(
-    state,
-    copies,
-    main,
-    (it) => debt.freeShareOf(it) + leadOf(it.number),
-  );
+  const holderLead = holderLeadMin + chance * (holderLeadMax - holderLeadMin);
+  const rankOf = (brick: BrickRecord) =>
+    debt.freeShareOf(brick) +
+    (main.holders.includes(brick.number) ? holderLead : 0) +
+    (brick.number === local ? gatewayLead : 0);
+  const order = emptiestOrder(state, copies, main, rankOf);
   if (!isIdle || local === undefined) return order;
   const [first] = localCopyPlacement(state, copies, local).orderNear(main.key);
   return first === local ? [...new Set([local, ...order])] : order;
