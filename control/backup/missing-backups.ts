@@ -12,10 +12,10 @@ import {
   repositoryById,
   workKeyOf,
 } from "../../brick/cluster/records/backups.ts";
-import { claimOf } from "../../brick/cluster/records/labels.ts";
 import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { CommandOf } from "../state/commands.ts";
 import { countCommand, foundCount, gapCommand, goneCount, idsByVolume } from "./backup-counts.ts";
+import { claimsAmong } from "./foreign-claims.ts";
 import type { SealedRepository } from "./repository-keys.ts";
 
 /**
@@ -69,7 +69,7 @@ export async function verifyRepository(
   const isListed = damaged.length > 0 && damaged.length <= damagedIdsMax;
   const read = hasFeature(state(), "keptHistory") && {
     checkedTo: (from + share) % 1,
-    hasForeignClaims: found.some((it) => it.clusterId !== state().clusterId && claimOf(it)),
+    hasForeignClaims: claimsAmong(found, state().clusterId).foreignMs.size > 0,
     ...(isListed && { damagedIds: damaged.map(({ backup }) => backup.slice(0, damagedIdDigits)) }),
   };
   await submit({ type: "noteRepository", id, damagedCount: damaged.length, ...read });

@@ -36,7 +36,10 @@ export interface RepositoryRecord {
   readonly damagedIds?: readonly string[];
   /** Where the next check begins to read, as a share of the data from 0 to 1. */
   readonly checkedTo?: number;
-  /** Whether the last check found backups that another cluster has made of Kubernetes claims. */
+  /**
+   * Whether the last check found a Kubernetes claim that only other clusters have backed up. A
+   * repository that was added with its recovery file counts as having one until its first check.
+   */
   readonly hasForeignClaims?: boolean;
   /** The snapshots of the last runs that were abandoned, and may have left backups. */
   readonly abandoned?: readonly string[];

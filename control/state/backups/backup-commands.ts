@@ -193,7 +193,10 @@ function createRepository(state: ClusterState, command: CommandOf<"createReposit
   }
   const keyCheck = taken.pending.check;
   const news = { tendedMs: state.wallTimeMs, damagedCount: 0 };
-  return done(withRepository(taken.state, { ...values, keyCheck, ...news }));
+  // Only a repository that existed before is added with its key, and so is confirmed at once.
+  const claims = values.isConfirmed &&
+    hasFeature(state, "keptHistory") && { hasForeignClaims: true };
+  return done(withRepository(taken.state, { ...values, keyCheck, ...news, ...claims }));
 }
 
 /** Why such a repository cannot be added, or null if it can. */

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { StoreError } from "../../../brick/backup/store/backup-store.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { noSiteNetwork } from "../platform/no-site-network.ts";
-import { begin, type Site, second, upkeep } from "./hostile-site.ts";
+import { backUp, begin, type Site, second, upkeep, write } from "./hostile-site.ts";
 
 /** Which Kubernetes claims the cluster reports as lost. test/csi/claims.test.ts has the driver. */
 
@@ -25,6 +25,7 @@ async function isLost({ cluster }: Site, claim = "shop/db"): Promise<boolean> {
 
 /** Fails every listing, and ends the brick's memory of earlier ones. */
 async function cutOffStore({ cluster, stores }: Site): Promise<void> {
+  await cluster.run(second);
   stores[0]!.list = () => {
     throw new StoreError("unreachable", "it is down");
   };
@@ -34,6 +35,8 @@ async function cutOffStore({ cluster, stores }: Site): Promise<void> {
 async function afterDisaster(): Promise<Site> {
   const old = await begin(["/srv/0"], 1, true, small);
   await serveClaim(old);
+  await write(old);
+  assert.ok(await backUp(old));
   assert.equal(await isLost(old), false);
   const { keys } = old.cluster.node(1).backups;
   const key = keys.accessTo(old.cluster.state.repositories.r0!)!.identity;
@@ -56,14 +59,31 @@ test("a claim is lost until this cluster has served it, which its own backup sho
   assert.equal(await isLost(site), false);
 });
 
-test("a store that is down holds claims up only if it may have another cluster's", async () => {
-  const [taken, own] = [await afterDisaster(), await begin(["/srv/0"], 3, true, small)];
-  await serveClaim(own);
-  for (const site of [taken, own]) {
-    await upkeep(site, "verify");
-    await site.cluster.run(second);
+test("a store that is down holds no claim up if this cluster has made the repository", async () => {
+  const site = await begin(["/srv/0"], 3, true, small);
+  await serveClaim(site);
+  await cutOffStore(site);
+  assert.equal(await isLost(site, "shop/new"), false);
+});
+
+test("a store that is down holds claims up while it may have one that is lost", async () => {
+  for (const isChecked of [false, true]) {
+    const site = await afterDisaster();
+    if (isChecked) await upkeep(site, "verify");
     await cutOffStore(site);
+    assert.match(await site.cluster.refusal(route, { claim: "shop/db" }), /is not readable/);
   }
-  assert.match(await taken.cluster.refusal(route, { claim: "shop/db" }), /is not readable/);
-  assert.equal(await isLost(own), false);
+});
+
+test("a store that is down holds no claim up once the lost ones are back", async () => {
+  const site = await afterDisaster();
+  await serveClaim(site);
+  await upkeep(site, "verify");
+  await cutOffStore(site);
+  assert.equal(await isLost(site, "shop/new"), false);
+});
+
+test("a volume without a claim is not the claim that is called undefined", async () => {
+  const site = await afterDisaster();
+  assert.equal(await isLost(site, "undefined"), false);
 });
