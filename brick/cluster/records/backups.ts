@@ -105,7 +105,7 @@ export interface BackedUpRecord {
   readonly madeBy?: readonly string[];
   /** How many backups of the volume the store must have. Absent until the first listing. */
   readonly count?: number;
-  /** The ids of the backups that an expiry may have deleted. They are not in `count`. */
+  /** The ids of the backups that the cluster may have deleted. They are not in `count`. */
   readonly expiring?: readonly string[];
 }
 

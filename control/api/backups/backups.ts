@@ -20,7 +20,6 @@ import { inheritedLabels, type Labels } from "../../../brick/cluster/records/lab
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
-import { countCommand } from "../../backup/backup-counts.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import { backupKey } from "../../health/concerns.ts";
@@ -150,6 +149,8 @@ export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<
     const message = `cannot delete backup ${choice.backup}: volume ${restored.name} is being restored from it; wait, or delete the volume for good`;
     throw new Refusal("conflict", message);
   }
+  // The count falls first, so that neither a crash nor a check meanwhile finds a backup missing.
+  if (chosen.lockedUntilMs <= admin.wallMs()) await uncountOlder(admin, repository.id, chosen);
   await work(admin, repository, { name: "remove", backup: chosen.backup });
   const state = await admin.fresh();
   const known = state.backedUp.find(
@@ -157,14 +158,20 @@ export async function deleteBackup(admin: Admin, choice: BackupChoice): Promise<
       id === repository.id && chosen.backup.startsWith(backupIdStart(snapshot, uuid)),
   );
   const left = all.filter((backup) => backup !== chosen);
-  const newest = newestBackup(state, chosen.uuid, repository.id);
-  const isCounted =
-    chosen.clusterId === state.clusterId && !newest?.expiring?.includes(chosen.backup);
-  if (known !== undefined) await admin.submit(goneCommand(state, known, left));
-  else if (newest?.count !== undefined && isCounted) {
-    await admin.change(countCommand(newest, Math.max(0, newest.count - 1)));
-  }
+  // A run that has ended meanwhile may have counted the backup again.
+  if (known === undefined) await uncountOlder(admin, repository.id, chosen);
+  else await admin.submit(goneCommand(state, known, left));
   return backupView(repository.name, chosen);
+}
+
+/** Takes a backup out of its volume's count, unless it is the newest or was taken out before. */
+async function uncountOlder(admin: Admin, repository: string, chosen: FoundBackup): Promise<void> {
+  const { uuid, backup: deleting, clusterId } = chosen;
+  const state = await admin.fresh();
+  const { count, expiring, snapshot } = newestBackup(state, uuid, repository) ?? {};
+  if (count === undefined || expiring?.includes(deleting) || clusterId !== state.clusterId) return;
+  if (snapshot === undefined || snapshot === chosen.snapshot) return;
+  await admin.change({ type: "countBackups", repository, snapshot, counts: [{ uuid, deleting }] });
 }
 
 export async function lockBackup(admin: Admin, choice: BackupChoice, askedMs: number) {

@@ -67,6 +67,11 @@ const sealedMax = 32_768;
 const abandonedMax = 256;
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
 const expiring = z.array(clientId).max(expiringMax).readonly();
+/** A volume's count as of the command's snapshot, or one backup to take out of any count. */
+const newCount = z.union([
+  z.object({ uuid: clientId, count: counter, expiring: expiring.optional() }),
+  z.object({ uuid: clientId, deleting: clientId }),
+]);
 
 /** The settings for connecting to a repository. */
 const reach = {
@@ -120,10 +125,7 @@ export const backupCommands = {
   countBackups: plainCommand(countBackups, {
     repository: clientId,
     snapshot: clientId,
-    counts: z
-      .array(z.object({ uuid: clientId, count: counter, expiring: expiring.optional() }))
-      .max(snapshotVolumesMax)
-      .readonly(),
+    counts: z.array(newCount).max(snapshotVolumesMax).readonly(),
   }),
   /** Removes the repository and its runs from the state. Its contents are not touched. */
   forgetRepository: plainCommand(forgetRepository, { id: clientId }),
@@ -303,18 +305,34 @@ function noteAlteration(state: ClusterState, { id, text }: CommandOf<"noteAltera
 
 function countBackups(state: ClusterState, command: CommandOf<"countBackups">): Applied {
   const counts = new Map(command.counts.map((it) => [it.uuid, it]));
-  const isMeant = ({ repository, snapshot, uuid }: BackedUpRecord) =>
-    repository === command.repository && snapshot === command.snapshot && counts.has(uuid);
+  const isMeant = ({ repository, snapshot, uuid }: BackedUpRecord) => {
+    const asked = counts.get(uuid);
+    if (asked === undefined || repository !== command.repository) return false;
+    return snapshot === command.snapshot || "deleting" in asked;
+  };
   if (!state.backedUp.some(isMeant)) {
     return refuse(state, "stale", `the backup of snapshot ${command.snapshot} is not the newest`);
   }
   const backedUp = state.backedUp.map((known) => {
     if (!isMeant(known)) return known;
+    const asked = counts.get(known.uuid)!;
+    if ("deleting" in asked) return withoutCounting(known, asked.deleting);
     const { expiring: _earlier, ...rest } = known;
-    const { count, expiring = [] } = counts.get(known.uuid)!;
+    const { count, expiring = [] } = asked;
     return { ...rest, count, ...(expiring.length > 0 && { expiring }) };
   });
   return done({ ...state, backedUp });
+}
+
+/** An id that falls out of `expiring` causes no alarm: that backup is gone, or one too many. */
+function withoutCounting(known: BackedUpRecord, backup: string): BackedUpRecord {
+  const { count, expiring = [] } = known;
+  if (count === undefined || expiring.includes(backup)) return known;
+  return {
+    ...known,
+    ...countAfter(known, -1),
+    expiring: [...expiring, backup].slice(-expiringMax),
+  };
 }
 
 function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetRepository">): Applied {

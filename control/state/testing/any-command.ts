@@ -330,6 +330,12 @@ const examples: Examples = {
       snapshot: repository,
       counts: [{ uuid: repository, count: 1 }],
     },
+    {
+      type: "countBackups",
+      repository,
+      snapshot: repository,
+      counts: [{ uuid: repository, deleting: repository }],
+    },
   ],
   noteRepository: [{ type: "noteRepository", id: repository, damagedCount: 1 }],
   setBackupSchedule: [
