@@ -64,6 +64,16 @@ test("an image of every format is accepted, and refused without its last KiB", a
   assert.match(notes.join(), /vmdk1-flat.vmdk has 1047552 bytes, and needs at least 1048576/);
 });
 
+test("an image that cannot be read is named as the cause, and no wrong byte is", async () => {
+  const path = await image("garbled", "qcow2", "-c");
+  fs.writeFileSync(path, fs.readFileSync(path).fill(0xff, 512 * KiB, 640 * KiB));
+  await using held = new AsyncDisposableStack();
+  const deps = { signal: new AbortController().signal, note: () => {} };
+  const { drive } = await openSource(deps, { file: path, format: null }, held);
+  const copy = { drive, args: ["-n", "null-co://"] };
+  await assert.rejects(copyChecked(deps, drive, copy), /: the image cannot be read to its end/);
+});
+
 test("a raw disk that ends inside a partition, a file system or a sector is refused", async () => {
   const path = at("short.raw");
   await run("mkfs.ext4", "-q", path, "4M");
