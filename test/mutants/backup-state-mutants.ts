@@ -74,14 +74,13 @@ export const backupStateMutants: readonly Mutant[] = [
       scenario: "a backup runs once, even if the cluster state is slow to record its completion",
     },
   ]),
-  ...inFile("control/backup/backup-expiry.test.ts", [
-    {
-      name: "a backup that could not be expired hides one that the store has dropped",
-      file: "control/backup/backup-counts.ts",
-      text: "!known.expiring?.includes(backup)",
-      instead: "true",
-    },
-  ]),
+  {
+    name: "a backup that could not be expired hides one that the store has dropped",
+    file: "control/backup/backup-counts.ts",
+    text: "!known.expiring?.includes(backup)",
+    instead: "true",
+    caughtBy: ["control/backup/backup-expiry.test.ts"],
+  },
   ...inFile("control/backup/repository-upkeep.test.ts", [
     {
       name: "each daily check reads the same share",
