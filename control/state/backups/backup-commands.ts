@@ -12,13 +12,11 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import {
-  type BackedUpRecord,
   type BackupRunRecord,
   backupSnapshotIds,
   countAfter,
   damagedIdDigits,
   damagedIdsMax,
-  expiringMax,
   type GivenUpRecord,
   newestBackup,
   type RepositoryRecord,
@@ -53,6 +51,7 @@ import {
   storeRegion,
 } from "./backup-schema.ts";
 import { withoutIdleSnapshots } from "./backup-snapshots.ts";
+import { countBackups, countFields } from "./count-backups.ts";
 
 /**
  * Commands for repositories and backup runs. After `beginBackup`, the leader takes a snapshot and a
@@ -66,12 +65,6 @@ const sealedMax = 32_768;
 /** The most abandoned runs that a repository's record remembers. */
 const abandonedMax = 256;
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
-const expiring = z.array(clientId).max(expiringMax).readonly();
-/** A volume's count as of the command's snapshot, or one backup to take out of any count. */
-const newCount = z.union([
-  z.object({ uuid: clientId, count: counter, expiring: expiring.optional() }),
-  z.object({ uuid: clientId, deleting: clientId }),
-]);
 
 /** The settings for connecting to a repository. */
 const reach = {
@@ -122,11 +115,7 @@ export const backupCommands = {
     text: z.string().max(troubleTextMax),
   }),
   /** Records how many backups these volumes have, if `snapshot` is still that of their newest. */
-  countBackups: plainCommand(countBackups, {
-    repository: clientId,
-    snapshot: clientId,
-    counts: z.array(newCount).max(snapshotVolumesMax).readonly(),
-  }),
+  countBackups: plainCommand(countBackups, countFields),
   /** Removes the repository and its runs from the state. Its contents are not touched. */
   forgetRepository: plainCommand(forgetRepository, { id: clientId }),
   /**
@@ -301,38 +290,6 @@ function noteAlteration(state: ClusterState, { id, text }: CommandOf<"noteAltera
   const { alteration = "", ...rest } = repository;
   if (alteration === text) return refuse(state, "no_change", `repository ${id} has this status`);
   return done(withRepository(state, { ...rest, ...(text !== "" && { alteration: text }) }));
-}
-
-function countBackups(state: ClusterState, command: CommandOf<"countBackups">): Applied {
-  const counts = new Map(command.counts.map((it) => [it.uuid, it]));
-  const isMeant = ({ repository, snapshot, uuid }: BackedUpRecord) => {
-    const asked = counts.get(uuid);
-    if (asked === undefined || repository !== command.repository) return false;
-    return snapshot === command.snapshot || "deleting" in asked;
-  };
-  if (!state.backedUp.some(isMeant)) {
-    return refuse(state, "stale", `the backup of snapshot ${command.snapshot} is not the newest`);
-  }
-  const backedUp = state.backedUp.map((known) => {
-    if (!isMeant(known)) return known;
-    const asked = counts.get(known.uuid)!;
-    if ("deleting" in asked) return withoutCounting(known, asked.deleting);
-    const { expiring: _earlier, ...rest } = known;
-    const { count, expiring = [] } = asked;
-    return { ...rest, count, ...(expiring.length > 0 && { expiring }) };
-  });
-  return done({ ...state, backedUp });
-}
-
-/** An id that falls out of `expiring` causes no alarm: that backup is gone, or one too many. */
-function withoutCounting(known: BackedUpRecord, backup: string): BackedUpRecord {
-  const { count, expiring = [] } = known;
-  if (count === undefined || expiring.includes(backup)) return known;
-  return {
-    ...known,
-    ...countAfter(known, -1),
-    expiring: [...expiring, backup].slice(-expiringMax),
-  };
 }
 
 function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetRepository">): Applied {

@@ -328,13 +328,10 @@ const examples: Examples = {
       type: "countBackups",
       repository,
       snapshot: repository,
-      counts: [{ uuid: repository, count: 1 }],
-    },
-    {
-      type: "countBackups",
-      repository,
-      snapshot: repository,
-      counts: [{ uuid: repository, deleting: repository }],
+      counts: [
+        { uuid: repository, count: 1 },
+        { uuid: exampleVolume.uuid, deleting: repository },
+      ],
     },
   ],
   noteRepository: [{ type: "noteRepository", id: repository, damagedCount: 1 }],

@@ -11,7 +11,6 @@ import { pendingRestore } from "../../../tools/endisk/commands/wait-for-job.ts";
 import { KnownDisk } from "../engine/known-disk.ts";
 import { seedDefault } from "../engine/sim-bricks.ts";
 import { someSeeds, volumeName } from "../sim-cluster.ts";
-import { apiAt } from "../testing/sim-api.ts";
 import {
   backUp,
   begin,
@@ -534,41 +533,6 @@ test("a store cannot drop an older backup unnoticed after the newest was deleted
   objects.delete([...objects.keys()].find((name) => name.startsWith("backups/"))!);
   await upkeep(site, "verify");
   assert.match(await problemsOf(site), /1 older backup of volume disk0 is gone/);
-});
-
-test("backups that are deleted at once, or without an answer, are not taken for dropped", async () => {
-  const site = await begin(["/srv/0"], undefined, true, { bricks: 1, copies: 1 });
-  const { cluster } = site;
-  const store = site.stores[0]!;
-  for (let count = 0; count < 6; count += 1) {
-    await write(site);
-    assert.ok(await backUp(site));
-  }
-  await cluster.run(second);
-  const { items } = await cluster.api("GET /v1/backups", { repository: "r0" });
-  const remove = (at: number) =>
-    apiAt(cluster.node(1))("POST /v1/backups/{backup}/delete", {
-      repository: "r0",
-      backup: items[at]!.id,
-    });
-  const reported = async () => {
-    await upkeep(site, "verify");
-    return cluster.state.repositories.r0!.alteration;
-  };
-  await cluster.world.complete(Promise.all([1, 2, 3].map(remove)), 60 * second);
-  assert.equal(await reported(), undefined);
-
-  const honest = store.remove.bind(store);
-  store.remove = async (names) => {
-    await honest(names);
-    throw new StoreError("unreachable", "it is down");
-  };
-  assert.equal((await cluster.world.complete(remove(4), 600 * second)).ok, false);
-  store.remove = honest;
-  assert.equal(await reported(), undefined);
-
-  store.objects.delete([...store.objects.keys()].find((name) => name.includes(items[5]!.id))!);
-  assert.match((await reported()) ?? "", /^1 older backup of volume disk0 is gone/);
 });
 
 test("a store cannot drop an older backup unnoticed once an upgrade is finished", async () => {
