@@ -69,7 +69,7 @@ async function convert(deps: QemuDeps, source: Drive, args: readonly string[]): 
     const percent = /[\d.]+(?=\/100%)/.exec(line)?.[0];
     if (percent !== undefined) deps.progress?.(Number(percent) / 200);
   }).catch((error: Error) => {
-    // `qemu-nbd` hangs up at its first failed read, so the reported offsets are those of later ones.
+    // `qemu-nbd` hangs up at its first failed read, so the offsets in the error are wrong.
     if (!relay || !/error while reading/.test(error.message)) throw error;
     const message = `the image cannot be read to its end: it is damaged, its disk is faulty, or qemu-nbd was killed; copy the image again`;
     throw new CommandError(exitCode.failed, message);
