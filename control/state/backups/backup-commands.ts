@@ -12,13 +12,11 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import {
-  type BackedUpRecord,
   type BackupRunRecord,
   backupSnapshotIds,
   countAfter,
   damagedIdDigits,
   damagedIdsMax,
-  expiringMax,
   type GivenUpRecord,
   newestBackup,
   type RepositoryRecord,
@@ -53,6 +51,7 @@ import {
   storeRegion,
 } from "./backup-schema.ts";
 import { withoutIdleSnapshots } from "./backup-snapshots.ts";
+import { countBackups, countFields } from "./count-backups.ts";
 
 /**
  * Commands for repositories and backup runs. After `beginBackup`, the leader takes a snapshot and a
@@ -66,7 +65,6 @@ const sealedMax = 32_768;
 /** The most abandoned runs that a repository's record remembers. */
 const abandonedMax = 256;
 const uuids = z.array(clientId).min(1).max(snapshotVolumesMax).readonly();
-const expiring = z.array(clientId).max(expiringMax).readonly();
 
 /** The settings for connecting to a repository. */
 const reach = {
@@ -117,14 +115,7 @@ export const backupCommands = {
     text: z.string().max(troubleTextMax),
   }),
   /** Records how many backups these volumes have, if `snapshot` is still that of their newest. */
-  countBackups: plainCommand(countBackups, {
-    repository: clientId,
-    snapshot: clientId,
-    counts: z
-      .array(z.object({ uuid: clientId, count: counter, expiring: expiring.optional() }))
-      .max(snapshotVolumesMax)
-      .readonly(),
-  }),
+  countBackups: plainCommand(countBackups, countFields),
   /** Removes the repository and its runs from the state. Its contents are not touched. */
   forgetRepository: plainCommand(forgetRepository, { id: clientId }),
   /**
@@ -193,7 +184,10 @@ function createRepository(state: ClusterState, command: CommandOf<"createReposit
   }
   const keyCheck = taken.pending.check;
   const news = { tendedMs: state.wallTimeMs, damagedCount: 0 };
-  return done(withRepository(taken.state, { ...values, keyCheck, ...news }));
+  // Only a repository that existed before is added with its key, and so is confirmed at once.
+  const claims = values.isConfirmed &&
+    hasFeature(state, "keptHistory") && { hasForeignClaims: true };
+  return done(withRepository(taken.state, { ...values, keyCheck, ...news, ...claims }));
 }
 
 /** Why such a repository cannot be added, or null if it can. */
@@ -296,22 +290,6 @@ function noteAlteration(state: ClusterState, { id, text }: CommandOf<"noteAltera
   const { alteration = "", ...rest } = repository;
   if (alteration === text) return refuse(state, "no_change", `repository ${id} has this status`);
   return done(withRepository(state, { ...rest, ...(text !== "" && { alteration: text }) }));
-}
-
-function countBackups(state: ClusterState, command: CommandOf<"countBackups">): Applied {
-  const counts = new Map(command.counts.map((it) => [it.uuid, it]));
-  const isMeant = ({ repository, snapshot, uuid }: BackedUpRecord) =>
-    repository === command.repository && snapshot === command.snapshot && counts.has(uuid);
-  if (!state.backedUp.some(isMeant)) {
-    return refuse(state, "stale", `the backup of snapshot ${command.snapshot} is not the newest`);
-  }
-  const backedUp = state.backedUp.map((known) => {
-    if (!isMeant(known)) return known;
-    const { expiring: _earlier, ...rest } = known;
-    const { count, expiring = [] } = counts.get(known.uuid)!;
-    return { ...rest, count, ...(expiring.length > 0 && { expiring }) };
-  });
-  return done({ ...state, backedUp });
 }
 
 function forgetRepository(state: ClusterState, { id }: CommandOf<"forgetRepository">): Applied {

@@ -328,7 +328,10 @@ const examples: Examples = {
       type: "countBackups",
       repository,
       snapshot: repository,
-      counts: [{ uuid: repository, count: 1 }],
+      counts: [
+        { uuid: repository, count: 1 },
+        { uuid: exampleVolume.uuid, deleting: repository },
+      ],
     },
   ],
   noteRepository: [{ type: "noteRepository", id: repository, damagedCount: 1 }],
