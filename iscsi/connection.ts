@@ -14,6 +14,7 @@ import {
 import { type LoginIdentity, type LoginRequest, loginStage } from "./login/login-request.ts";
 import { loginStatus } from "./login/login-status.ts";
 import { scsiStatus } from "./scsi/sense.ts";
+import { skipStalledTurns } from "./session/data-turns.ts";
 import { getsBusy } from "./session/deferred-tasks.ts";
 import { rejectReason, sendPing, sendReject } from "./session/outgoing-pdus.ts";
 import { isPausedTooLong } from "./session/paused-tasks.ts";
@@ -444,6 +445,7 @@ export function checkIdle(connection: Connection, nowMs: number): void {
     return;
   }
   noteSlowTask(session, nowMs);
+  skipStalledTurns(session, nowMs);
   const idleMs = nowMs - connection.lastReceivedMs;
   const overdue = [...session.paused.keys()].filter((task) => isPausedTooLong(task, nowMs));
   if (overdue.length > 0 && session.probeTag !== null) {

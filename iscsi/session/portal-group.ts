@@ -265,6 +265,8 @@ function newSession(
     admittedTasks: 0,
     admittedBytes: 0,
     orderedAdmitted: false,
+    soliciting: new Set(),
+    dataOutMs: 0,
     lastTransferTag: 0,
     isPingDue: false,
     text: null,

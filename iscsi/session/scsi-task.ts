@@ -16,11 +16,12 @@ import { decodeLun } from "../wire/lun.ts";
 import { dataOut, scsiCommand } from "../wire/pdu.ts";
 import type { Pdu } from "../wire/pdu-stream.ts";
 import { serialAdd } from "../wire/serial32.ts";
+import { passTurns, solicitData } from "./data-turns.ts";
 import { deferredBefore, deferTask, getsBusy, mayDefer } from "./deferred-tasks.ts";
 import { mustPause } from "./paused-tasks.ts";
 import { ResultSender } from "./result-sender.ts";
 import { type Connection, type ScsiTask, type Session, taskAttribute } from "./session-state.ts";
-import { acceptDataOut, acceptImmediateData, hasAllData, sendR2ts } from "./transfer.ts";
+import { acceptDataOut, acceptImmediateData, hasAllData } from "./transfer.ts";
 
 /** The life cycle of a SCSI command in the target, from its PDU to its status. */
 
@@ -141,6 +142,7 @@ export function admitTasks(session: Session): void {
     task.state = "receiving";
     advanceTask(task);
   }
+  passTurns(session);
 }
 
 /** Answers count against the portal's budget until the socket has taken them. */
@@ -201,7 +203,9 @@ export function receiveDataOut(session: Session, pdu: Pdu, isDamaged = false): v
   if (task === undefined || task.state === "running" || task.state === "deferred") return;
   if (isDamaged) task.damaged = true;
   task.failure ??= acceptDataOut(task, pdu);
+  session.dataOutMs = session.portalGroup.clock.nowMs();
   if (task.state === "receiving") advanceTask(task);
+  passTurns(session);
 }
 
 /** Runs the command if all its data have arrived, or requests more with R2Ts. */
@@ -219,7 +223,7 @@ export function advanceTask(task: ScsiTask): void {
     task.failure = sense.protocolServiceCrcError;
   }
   if (task.failure === null && !hasAllData(task)) {
-    sendR2ts(task);
+    solicitData(task);
     return;
   }
   if (task.failure === null && mustPause(task)) return;

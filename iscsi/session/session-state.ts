@@ -172,6 +172,10 @@ export interface Session {
   readonly held: NumberMap<() => void>;
   /** Tasks that wait for memory or for an ORDERED command, in order. */
   readonly waiting: ScsiTask[];
+  /** Writes that take turns to be asked for their data, oldest first (data-turns.ts). */
+  readonly soliciting: Set<ScsiTask>;
+  /** When Data-Out last arrived, or `soliciting` ceased to be empty. */
+  dataOutMs: number;
   /** Tasks that have their data and may not run yet, in order, with the time since when. */
   readonly paused: Map<ScsiTask, number>;
   /** The transfer tag of the ping that was sent after a long silence, until it is answered. */

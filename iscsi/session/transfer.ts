@@ -56,7 +56,7 @@ function acceptData(task: ScsiTask, pdu: Pdu, endOffsetMax: number): Sense | nul
     task.dataOutMemory.add(() => giveBack(data));
   }
   for (const slice of pdu.data) {
-    const missingBytes = collectedBytes(task) - task.dataOutBytes;
+    const missingBytes = missingBytesOf(task);
     if (missingBytes <= 0) break;
     keepData(
       task,
@@ -94,6 +94,10 @@ function keepData(task: ScsiTask, slice: Buffer, missingBytes: number): void {
     at += copied;
     task.dataOut[task.dataOut.length - 1] = gathered.buffer.subarray(0, gathered.length);
   }
+}
+
+export function missingBytesOf(task: ScsiTask): number {
+  return collectedBytes(task) - task.dataOutBytes;
 }
 
 export function hasAllData(task: ScsiTask): boolean {

@@ -83,6 +83,10 @@ export const receiveDataBytesMax = 1 * MiB;
 export const firstBurstBytesMax = 64 * KiB;
 export const maxBurstBytesOffered = 1 * MiB;
 export const outstandingR2tMax = 8;
+/** A session's next write is asked for its data once older ones miss less than this. */
+export const solicitedBytesMax = 2 * MiB;
+/** If none of those data have come for this long, all writes are asked. */
+export const solicitStallMs = 500;
 
 /** The most commands that a session may have in flight. */
 export const commandWindow = 128;
