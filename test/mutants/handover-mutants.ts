@@ -112,9 +112,9 @@ export const handoverMutants: readonly Mutant[] = [
     },
     {
       name: "bypass: reads prefer the slow brick",
-      file: "brick/volume/chunks/chunk-reader.ts",
-      text: "?.isBypassed) return 3",
-      instead: "?.isBypassed) return 0",
+      file: "brick/volume/chunks/holder-choice.ts",
+      text: "return rank.bypassed",
+      instead: "return rank.own",
       scenario: "latency is normal again although a disk stays slow",
     },
     {

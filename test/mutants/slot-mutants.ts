@@ -253,8 +253,8 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: the chunks of a MiB are read from both holders",
       file: "brick/volume/chunks/chunk-reader.ts",
-      text: "if (this.#outgoing.isEmpty) this.#turn",
-      instead: "this.#turn",
+      text: "search.holders, batch)",
+      instead: "search.holders, { ...batch, turn: search.key[0]! })",
       scenario: "three bricks need at most 2 disk reads for a MiB that was overwritten whole",
     },
   ]),

@@ -1,5 +1,7 @@
+import type { BrickNumber } from "../../sizes.ts";
 import type { BrickRecord, ClusterState } from "../cluster-state.ts";
 import type { MachineFacts, MachineRecord } from "../records/machine-record.ts";
+import { domainsOf } from "./failure-domain.ts";
 
 /**
  * Detects which bricks run on the same machine. Names are unreliable: cloned VMs share their host
@@ -46,6 +48,23 @@ export function rackAtStart(
     named.find((other) => other.machine?.[fact] === machine[fact]);
   // After a reboot, a moved disk may start before the machine's own ones.
   return (sharing("kernel") ?? (before.machine && sharing("name")))?.domain ?? domain;
+}
+
+/** Whether messages between the two bricks cross no link. */
+export function shareMachine({ bricks }: ClusterState, a: BrickNumber, b: BrickNumber): boolean {
+  const id = bricks[a]?.machine?.id;
+  return a === b || (id !== undefined && id === bricks[b]?.machine?.id);
+}
+
+/**
+ * Siblings serve a gateway as well as its own brick does: they are on its machine, and of its
+ * device class. A cluster on one machine has none, since they would save no link there.
+ */
+export function areSiblings(state: ClusterState, a: BrickNumber, b: BrickNumber): boolean {
+  if (a === b) return true;
+  if (!shareMachine(state, a, b)) return false;
+  const { of } = domainsOf(state);
+  return of(a) === of(b) && state.bricks[a]!.deviceClass === state.bricks[b]!.deviceClass;
 }
 
 /** The display name of the brick's machine, or "" if unknown. Duplicate names get an address. */

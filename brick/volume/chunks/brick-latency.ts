@@ -1,12 +1,11 @@
 import type { BrickNumber } from "../../sizes.ts";
+import { ReadQueues } from "./read-queues.ts";
 
 const hedgeMsMin = 20;
 const hedgeMsMax = 1000;
 const writeHedgeMsMin = 300;
 /** After a timeout, a brick is the last choice for this long. */
 const slowForMs = 2000;
-/** With this many reads queued, the local brick is no longer preferred. */
-const readsWaitingMax = 16;
 
 interface Health {
   /** Mean and mean deviation of answer times, as TCP keeps them (RFC 6298). */
@@ -17,10 +16,9 @@ interface Health {
 
 /** Tracks each brick's recent latency, to decide when to hedge a request and which to avoid. */
 export class BrickLatency {
+  readonly reads = new ReadQueues();
   readonly #bricks = new Map<BrickNumber, Health>();
   readonly #hedgeMsFirst: number;
-  /** The number of chunk reads in flight to each brick. */
-  readonly #readsWaiting = new Map<BrickNumber, number>();
 
   constructor(hedgeMsFirst: number) {
     this.#hedgeMsFirst = hedgeMsFirst;
@@ -41,22 +39,6 @@ export class BrickLatency {
     const health = this.#bricks.get(brick);
     if (health === undefined) this.#add(brick, this.#hedgeMsFirst, nowMs + slowForMs);
     else health.slowUntilMs = nowMs + slowForMs;
-  }
-
-  /** A small read has a `weight` below 1: a power of two, so that sums are exact. */
-  readBegun(brick: BrickNumber, weight = 1): void {
-    this.#readsWaiting.set(brick, (this.#readsWaiting.get(brick) ?? 0) + weight);
-  }
-
-  /** Records that a chunk read from the brick has been answered or has timed out. */
-  readEnded(brick: BrickNumber, weight = 1): void {
-    const left = (this.#readsWaiting.get(brick) ?? 0) - weight;
-    if (left > 0) this.#readsWaiting.set(brick, left);
-    else this.#readsWaiting.delete(brick);
-  }
-
-  isBusy(brick: BrickNumber): boolean {
-    return (this.#readsWaiting.get(brick) ?? 0) >= readsWaitingMax;
   }
 
   isSlow(brick: BrickNumber, nowMs: number): boolean {

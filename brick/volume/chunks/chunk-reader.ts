@@ -12,7 +12,7 @@ import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
 import { isMarkedLost } from "../../map/table/grain.ts";
-import type { SizedChunk } from "../../map/table/stored-parts.ts";
+import { partBytesOf, type SizedChunk } from "../../map/table/stored-parts.ts";
 import { type Keyed, KeyTable } from "../../memory/key-table.ts";
 import { LentMemory } from "../../memory/lent-memory.ts";
 import { stage } from "../../metrics/stage-times.ts";
@@ -23,6 +23,7 @@ import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 import { CodedSearch, type FetchFragment } from "./coded-search.ts";
 import { type FetchOutcome, searchName } from "./fetch-outcome.ts";
+import { chooseHolder, holdersFrom, sourceOf } from "./holder-choice.ts";
 import type { MissingCopy } from "./missing-copies.ts";
 
 const sweepEveryMs = 10;
@@ -34,7 +35,9 @@ type Done = (outcome: FetchOutcome) => void;
 /** The search for one chunk, shared by all its concurrent readers. */
 interface Search extends Keyed<Search> {
   readonly key: Buffer;
-  readonly holders: readonly BrickNumber[];
+  holders: readonly BrickNumber[];
+  /** About how many bytes a holder will send: a copy, or one fragment. */
+  readonly storedBytes: number;
   owner: Owner;
   /** True while every answer can be explained by a release. */
   isBrief: boolean;
@@ -66,6 +69,7 @@ interface Frame {
   readonly sinceMs: number;
   /** Whether the holder verifies the chunk too. */
   readonly check: boolean;
+  readonly leaveQueue: (nowMs: number) => void;
   hedged: boolean;
 }
 
@@ -79,7 +83,8 @@ export class ChunkReader {
   readonly #frames: Frame[] = [];
   /** Chunk requests queued per brick until `flush` sends them. */
   readonly #outgoing = new ByBrick<Search>();
-  #turn = 0;
+  /** New searches among copies, whose first holder `flush` chooses. */
+  readonly #unrouted: Search[] = [];
   #sweep: TimerHandle | null = null;
 
   constructor(context: ChunkContext) {
@@ -116,24 +121,27 @@ export class ChunkReader {
       return;
     }
     const { key, holders, dataFragments } = chunk;
-    let hints = dataFragments ? [] : this.#sortHints(key, holders);
-    if (first !== undefined) hints = hints.toSorted((a, b) => +(b === first) - +(a === first));
-    const search = newSearch(key, name, hints, done);
+    const storedBytes = partBytesOf(chunk);
+    const search = newSearch({ key, name, storedBytes }, dataFragments ? [] : holders, done);
     if (chunk.compressedSectors) search.plainBytes = chunk.chunkSectors * sectorBytes;
     search.owner = chunk.owner;
     search.isBrief = isBrief;
     this.#searches.add(search);
-    if (dataFragments === undefined) this.#askNext(search);
-    else {
+    if (dataFragments !== undefined) {
       const end = (outcome: FetchOutcome) => this.#end(search, outcome);
       const coded = { key, owner: noOwner, holders, dataFragments };
       new CodedSearch(this.#context, coded, this.#fragmentFetcher(search), end).advance();
+    } else if (first === undefined) this.#unrouted.push(search);
+    else {
+      search.holders = holdersFrom(this.#context, holders, first);
+      this.#askNext(search);
     }
   }
 
-  #fragmentFetcher({ missing }: Search): FetchFragment {
+  #fragmentFetcher({ missing, storedBytes }: Search): FetchFragment {
     return (name, from, done) => {
-      const search = newSearch(name, unshared, from === null ? [] : [from.holder], done);
+      const fragment = { key: name, name: unshared, storedBytes };
+      const search = newSearch(fragment, from === null ? [] : [from.holder], done);
       search.slow = from?.slow ?? null;
       search.missing = missing;
       this.#askNext(search);
@@ -145,23 +153,13 @@ export class ChunkReader {
     return this.#searches.get(searchName(chunk)) !== undefined;
   }
 
-  /** The brick to read the chunk from first, or null if no brick with a copy is reachable. */
-  preferredHolder(key: Buffer, holders: readonly BrickNumber[]): BrickNumber | null {
-    const { bricks } = this.#context.state();
-    let preferred: BrickNumber | null = null;
-    let lowest = Number.POSITIVE_INFINITY;
-    const nowMs = this.#context.platform.clock.nowMs();
-    for (let index = 0; index < holders.length; index += 1) {
-      const brick = holders[(key[0]! + index) % holders.length]!;
-      const rank = this.#rank(brick, nowMs);
-      if (rank >= lowest || !isReachable(bricks[String(brick)])) continue;
-      preferred = brick;
-      lowest = rank;
-    }
-    return preferred;
+  /** The brick to read a part of the chunk from, or null if no brick with a copy is reachable. */
+  preferredHolder(key: Buffer, holders: readonly BrickNumber[], bytes: number): BrickNumber | null {
+    return chooseHolder(this.#context, holders, { turn: key[0]!, bytes });
   }
 
   flush(): void {
+    while (this.#unrouted.length > 0) this.#route(this.#unrouted.splice(0));
     if (this.#outgoing.isEmpty) return;
     for (const { brick, items } of this.#outgoing.takeAll()) {
       const together = items.filter((search) => !search.alone);
@@ -178,28 +176,22 @@ export class ChunkReader {
     for (const search of this.#searches.clear()) search.ended = true;
     for (const search of this.#frames.flatMap((frame) => frame.searches)) search.ended = true;
     this.#frames.length = 0;
+    this.#unrouted.length = 0;
     this.#outgoing.takeAll();
   }
 
   /**
-   * Orders the holders: the local brick first unless its disk is busy, and slow bricks last. The
-   * first key of a batch breaks ties, which spreads the load but keeps neighbours together.
+   * Chooses the holders for a batch as if it were one read: by its size and its first key. That
+   * spreads the load but keeps neighbours together, so that one disk read gets them.
    */
-  #sortHints(key: Buffer, holders: readonly BrickNumber[]): readonly BrickNumber[] {
-    if (holders.length < 2) return holders;
-    const nowMs = this.#context.platform.clock.nowMs();
-    if (this.#outgoing.isEmpty) this.#turn = key[0]!;
-    const turn = this.#turn % holders.length;
-    const turned = holders.toSorted((a, b) => a - b);
-    turned.push(...turned.splice(0, turn));
-    return turned.sort((a, b) => this.#rank(a, nowMs) - this.#rank(b, nowMs));
-  }
-
-  #rank(brick: BrickNumber, nowMs: number): number {
-    const { self, health } = this.#context;
-    if (this.#context.state().bricks[brick]?.isBypassed) return 3;
-    if (brick === self && !health.isBusy(brick)) return 0;
-    return health.isSlow(brick, nowMs) ? 2 : 1;
+  #route(searches: readonly Search[]): void {
+    const batch = { turn: searches[0]!.key[0]!, bytes: bytesOf(searches) };
+    for (const search of searches) {
+      if (search.ended) continue;
+      const first = chooseHolder(this.#context, search.holders, batch);
+      search.holders = holdersFrom(this.#context, search.holders, first);
+      this.#askNext(search);
+    }
   }
 
   /** Asks the next brick. Ends the search when none is left and no answer is outstanding. */
@@ -234,17 +226,18 @@ export class ChunkReader {
   }
 
   #sendFrame(brick: BrickNumber, searches: readonly Search[]): void {
-    const { calls, platform, options } = this.#context;
+    const { calls, health, platform, options } = this.#context;
     const sinceMs = platform.clock.nowMs();
     const check = searches[0]!.alone;
-    const frame: Frame = { brick, searches, sinceMs, check, hedged: false };
+    const source = sourceOf(this.#context, brick);
+    const leaveQueue = health.reads.begin(source, bytesOf(searches), sinceMs);
+    const frame: Frame = { brick, searches, sinceMs, check, leaveQueue, hedged: false };
     this.#frames.push(frame);
     this.#startSweep();
     const body = encodeChunkGet(
       searches.map((search) => search.key),
       check,
     );
-    this.#context.health.readBegun(brick);
     calls.call(brick, chunkGetMessage, body, options.chunkTimeoutMs, (reply) => {
       this.#handleReply(frame, reply);
     });
@@ -253,7 +246,7 @@ export class ChunkReader {
   #handleReply(frame: Frame, reply: CallReply): void {
     const { health, platform } = this.#context;
     const nowMs = platform.clock.nowMs();
-    health.readEnded(frame.brick);
+    frame.leaveQueue(nowMs);
     const { stages } = this.#context.stats;
     stages.took(stage.readFetch, stages.sample(stage.readFetch, frame.sinceMs));
     const at = this.#frames.indexOf(frame);
@@ -373,12 +366,21 @@ function expanded(stored: FetchOutcome, plainBytes: number): FetchOutcome {
   return bytes === null ? { ok: false, fault: "away" } : { ...stored, bytes, memory: null };
 }
 
-function newSearch(key: Buffer, name: string, holders: readonly BrickNumber[], done: Done): Search {
+function bytesOf(searches: readonly Search[]): number {
+  return searches.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
+}
+
+function newSearch(
+  { key, name, storedBytes }: Pick<Search, "key" | "name" | "storedBytes">,
+  holders: readonly BrickNumber[],
+  done: Done,
+): Search {
   return {
     key,
     name,
     next: null,
     holders,
+    storedBytes,
     owner: noOwner,
     isBrief: false,
     slow: null,

@@ -1,4 +1,4 @@
-import { belongsTo, type ChunkSpan, provenSpan } from "../../chunk/block-checks.ts";
+import { belongsTo, type ChunkSpan, provenSpan, unitBytesOf } from "../../chunk/block-checks.ts";
 import { type ChunkCache, outboardPart } from "../../chunk/chunk-cache.ts";
 import { type GetStatus, getStatus } from "../../chunk/chunk-messages.ts";
 import { isIntact } from "../../chunk/fragment.ts";
@@ -18,11 +18,10 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { SliceRead } from "../../store/reads/slice-reads.ts";
 import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
+import { sourceOf } from "./holder-choice.ts";
 import type { SlicesWanted } from "./slice-plan.ts";
 
 const sweepEveryMs = 10;
-/** A read of slices counts as this fraction of a chunk read in a brick's load (`BrickLatency`). */
-const frameWeight = 1 / 4;
 
 /** Why a holder's answer was of no use: it lacks the chunk, or its bytes failed verification. */
 type SliceFault = "absent" | "wrong";
@@ -48,6 +47,7 @@ interface Frame {
   readonly brick: BrickNumber;
   readonly wishes: readonly Pick<Wish, "done">[];
   readonly sinceMs: number;
+  readonly leaveQueue: (nowMs: number) => void;
 }
 
 /**
@@ -102,7 +102,7 @@ export class SliceReader {
       end(read);
       return;
     }
-    const frame = this.#beginFrame(this.#context.self, [{ done }]);
+    const frame = this.#beginFrame(this.#context.self, [{ done }], bytesOf(wanted));
     void read.then((slices) => {
       if (this.#endFrame(frame, true)) end(slices);
     });
@@ -153,7 +153,8 @@ export class SliceReader {
 
   #send(brick: BrickNumber, wishes: readonly Wish[]): void {
     const { calls, options } = this.#context;
-    const frame = this.#beginFrame(brick, wishes);
+    const bytes = wishes.reduce((sum, wish) => sum + bytesOf(wish), 0);
+    const frame = this.#beginFrame(brick, wishes, bytes);
     const body = encodeSliceRequest(
       wishes.map((wish) => {
         const { key, first } = wish.fragment ?? wish;
@@ -166,12 +167,13 @@ export class SliceReader {
     });
   }
 
-  #beginFrame(brick: BrickNumber, wishes: Frame["wishes"]): Frame {
+  #beginFrame(brick: BrickNumber, wishes: Frame["wishes"], bytes: number): Frame {
     const { health, platform } = this.#context;
-    const frame: Frame = { brick, wishes, sinceMs: platform.clock.nowMs() };
+    const sinceMs = platform.clock.nowMs();
+    const leaveQueue = health.reads.begin(sourceOf(this.#context, brick), bytes, sinceMs);
+    const frame: Frame = { brick, wishes, sinceMs, leaveQueue };
     this.#frames.push(frame);
     this.#startSweep();
-    health.readBegun(brick, frameWeight);
     return frame;
   }
 
@@ -179,7 +181,7 @@ export class SliceReader {
   #endFrame(frame: Frame, isAnswered: boolean): boolean {
     const { health, platform, stats } = this.#context;
     const nowMs = platform.clock.nowMs();
-    health.readEnded(frame.brick, frameWeight);
+    frame.leaveQueue(nowMs);
     if (isAnswered) health.answered(frame.brick, nowMs - frame.sinceMs);
     else health.timedOut(frame.brick, nowMs);
     const at = this.#frames.indexOf(frame);
@@ -228,6 +230,10 @@ export class SliceReader {
       if (this.#frames.length > 0) this.#startSweep();
     });
   }
+}
+
+function bytesOf(span: ChunkSpan): number {
+  return span.count * unitBytesOf(span);
 }
 
 function faultOf(status: GetStatus, proven: Buffer | null): SliceFault | undefined {

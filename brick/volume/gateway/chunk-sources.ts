@@ -108,7 +108,7 @@ export class ChunkSources {
     }
     const { fragment } = wanted;
     const able = fragment ? holders.slice(fragment.index, fragment.index + 1) : holders;
-    const brick = reader.preferredHolder(key, able);
+    const brick = reader.preferredHolder(key, able, wanted.count * unitBytes);
     slices.fetch(wanted, brick, (bytes, fault) => {
       if (fault === "absent")
         this.#attached.healMissing(part.grain, [{ key: (fragment ?? extent).key, brick: brick! }]);

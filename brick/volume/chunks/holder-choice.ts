@@ -1,0 +1,69 @@
+import { isReachable } from "../../cluster/cluster-state.ts";
+import { areSiblings, shareMachine } from "../../cluster/placement/machines.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import type { ChunkContext } from "./chunk-context.ts";
+import type { ReadSource } from "./read-queues.ts";
+
+/**
+ * Chooses the holder to read from. The usual one is this brick, or else a sibling, or else one that
+ * the key picks. A read leaves a usual holder that is busy for one that will answer clearly sooner.
+ */
+
+/** Leaving costs CPU time and other gateways' bandwidth, so it must cut the wait by this factor. */
+const gainMin = 1.5;
+
+const rank = { own: 0, sibling: 1, other: 2, slow: 3, bypassed: 4 } as const;
+
+/** The holder to ask for so many bytes, or null if none is reachable. `turn` breaks ties. */
+export function chooseHolder(
+  context: ChunkContext,
+  holders: readonly BrickNumber[],
+  { turn, bytes }: { readonly turn: number; readonly bytes: number },
+): BrickNumber | null {
+  const nowMs = context.platform.clock.nowMs();
+  const { reads } = context.health;
+  const [usual, ...others] = usualOrder(context, holders, turn);
+  if (usual === undefined) return null;
+  if (!reads.isBusy(usual, nowMs)) return usual;
+  let chosen = usual;
+  let waitMsMax = reads.waitMs(sourceOf(context, usual), bytes, nowMs) / gainMin;
+  for (const brick of others) {
+    const waitMs = reads.waitMs(sourceOf(context, brick), bytes, nowMs);
+    if (waitMs >= waitMsMax || rankOf(context, brick, nowMs) > rank.other) continue;
+    chosen = brick;
+    waitMsMax = waitMs;
+  }
+  return chosen;
+}
+
+/** The reachable holders, in the order in which to ask them while none is busy. */
+function usualOrder(context: ChunkContext, holders: readonly BrickNumber[], turn: number) {
+  const { bricks } = context.state();
+  const nowMs = context.platform.clock.nowMs();
+  const order = holders.filter((brick) => isReachable(bricks[brick])).sort((a, b) => a - b);
+  order.push(...order.splice(0, turn % order.length));
+  return order.sort((a, b) => rankOf(context, a, nowMs) - rankOf(context, b, nowMs));
+}
+
+/** All holders: `first`, then the others from the best to the worst. */
+export function holdersFrom(
+  context: ChunkContext,
+  holders: readonly BrickNumber[],
+  first: BrickNumber | null,
+): BrickNumber[] {
+  const nowMs = context.platform.clock.nowMs();
+  const placeOf = (brick: BrickNumber) => (brick === first ? -1 : rankOf(context, brick, nowMs));
+  return holders.toSorted((a, b) => placeOf(a) - placeOf(b));
+}
+
+export function sourceOf(context: ChunkContext, brick: BrickNumber): ReadSource {
+  return { brick, isFar: !shareMachine(context.state(), context.self, brick) };
+}
+
+function rankOf(context: ChunkContext, brick: BrickNumber, nowMs: number): number {
+  const state = context.state();
+  if (state.bricks[brick]?.isBypassed) return rank.bypassed;
+  if (context.health.isSlow(brick, nowMs)) return rank.slow;
+  if (brick === context.self) return rank.own;
+  return areSiblings(state, context.self, brick) ? rank.sibling : rank.other;
+}
