@@ -50,6 +50,7 @@ export const traceMeanings = {
   "gateway.stale":
     "A chunk's protection from garbage collection has expired, so it is stored again.",
   "chunk.hedged": "A brick is slow to store a chunk, so another one is asked in its place.",
+  "chunk.resent": "A chunk that other bricks were to pass on is late, so it is sent directly.",
   "chunk.refused": "The brick has refused a chunk. Unless it is full, the sender retries.",
   "chunk.missing": "A read has not got a chunk from any holder, and looks it up again.",
   "chunk.damaged": "A chunk of this brick is damaged or missing, and will be fetched again.",

@@ -58,6 +58,13 @@ export type Reply = (
   sealedParts?: number,
 ) => void;
 
+/** The boot of a brick that has made a request, and the request's number. */
+export interface Caller {
+  readonly brick: BrickNumber;
+  readonly boot: number;
+  readonly request: number;
+}
+
 /** Serves one request. `reply` may be called once, at any time, or never. */
 export type CallHandler = (from: BrickNumber, body: Buffer, reply: Reply, boot: number) => void;
 
@@ -172,19 +179,37 @@ export class Calls {
     release?: () => void,
     sealedParts?: number,
   ): void {
-    if (this.#isTooNew(kind)) {
-      this.#refuse("level", done, release);
-      return;
-    }
-    if (this.#outstanding.size >= callsOutstandingMax) {
-      this.#refuse("busy", done, release);
-      return;
-    }
+    const request = this.expectReply(to, kind, timeoutMs, done);
+    if (request === 0) release?.();
+    else this.#send(to, { type: kind.type, request, reply: false }, body, release, sealedParts);
+  }
+
+  /**
+   * Begins a call without sending it, for a request that a third brick passes on to `to`, which
+   * answers with `replyTo`. Returns the request number, or 0 if the call is refused.
+   */
+  expectReply(
+    to: BrickNumber,
+    kind: MessageKind,
+    timeoutMs: number,
+    done: (reply: CallReply) => void,
+  ): number {
+    if (this.#isTooNew(kind)) return this.#refuse("level", done);
+    if (this.#outstanding.size >= callsOutstandingMax) return this.#refuse("busy", done);
     const request = this.#requestNumber();
     const deadlineMs = this.#platform.clock.nowMs() + timeoutMs;
     this.#outstanding.set(request, { to, type: kind.type, deadlineMs, done });
     this.#deadlineTimer ??= this.#platform.clock.after(sweepEveryMs, () => this.#expireCalls());
-    this.#send(to, { type: kind.type, request, reply: false }, body, release, sealedParts);
+    return request;
+  }
+
+  /** The function that answers this caller's request. */
+  replyTo({ brick, boot, request }: Caller, { type }: Pick<MessageKind, "type">): Reply {
+    return (body, release, sealedParts) => {
+      // No reply to a one-way message, or to a restarted sender, which may have reused the number.
+      if (request === 0 || boot < (this.#boots.get(brick) ?? 0)) release?.();
+      else this.#send(brick, { type, request, reply: true }, body, release, sealedParts);
+    };
   }
 
   #send(
@@ -203,20 +228,22 @@ export class Calls {
     this.#platform.network.send(to, message);
   }
 
-  #refuse(
-    code: "level" | "busy",
-    done: (reply: CallReply) => void,
-    release: (() => void) | undefined,
-  ): void {
-    release?.();
+  #refuse(code: "level" | "busy", done: (reply: CallReply) => void): 0 {
     this.#platform.trace("call.refused", { code });
     this.#platform.clock.soon(() => done({ ok: false, fault: { code } }));
+    return 0;
   }
 
   /** Sends a one-way message, which gets no reply. */
-  tell(to: BrickNumber, kind: MessageKind, body: readonly Buffer[]): void {
-    if (this.#isTooNew(kind)) return;
-    this.#platform.network.send(to, { type: kind.type, request: 0, reply: false, boot: 0, body });
+  tell(
+    to: BrickNumber,
+    kind: MessageKind,
+    body: readonly Buffer[],
+    release?: () => void,
+    sealedParts?: number,
+  ): void {
+    if (this.#isTooNew(kind)) release?.();
+    else this.#send(to, { type: kind.type, request: 0, reply: false }, body, release, sealedParts);
   }
 
   /** Drops all further requests and replies, also those that this brick sends to itself. */
@@ -248,14 +275,7 @@ export class Calls {
       return;
     }
     const { type, request } = message;
-    const reply: Reply = (body, release, sealedParts) => {
-      // No reply to a one-way message, or to a restarted sender, which may have reused the number.
-      if (request === 0 || boot < (this.#boots.get(from) ?? 0)) {
-        release?.();
-        return;
-      }
-      this.#send(from, { type, request, reply: true }, body, release, sealedParts);
-    };
+    const reply = this.replyTo({ brick: from, boot, request }, message);
     // An unknown type comes from a newer build. It is ignored, and the sender's call times out.
     this.#handlers.get(type)?.(from, received, reply, boot);
   }

@@ -30,6 +30,7 @@ import {
 import { giveBack, isLent } from "../memory/lent-memory.ts";
 import type { Calls } from "../rpc/calls.ts";
 import type { BrickNumber } from "../sizes.ts";
+import { servePassedPuts } from "./passed-puts.ts";
 import type { ChunkRead } from "./reads/chunk-reads.ts";
 import type { SliceRead } from "./reads/slice-reads.ts";
 import type { Store } from "./store.ts";
@@ -53,21 +54,12 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
   calls.serveData(chunkPutsMessage, (from, received, reply) => {
     const puts = decodeChunkPuts(received.parts);
     if (puts === null) return;
-    store.chunks.loadNow(puts.map(({ key }) => key));
-    // One reply for all, when the last chunk has been stored or refused.
-    const statuses: PutStatus[] = [];
-    let waiting = puts.length;
-    for (const [at, put] of puts.entries()) {
-      putChecked(store, put, from === self, (status) => {
-        assert(statuses[at] === undefined, "a put is answered once");
-        statuses[at] = status;
-        waiting -= 1;
-        if (waiting > 0) return;
-        received.release?.();
-        reply(encodeChunkPutsReply(statuses));
-      });
-    }
+    putAll(store, puts, from === self, (statuses) => {
+      received.release?.();
+      reply(encodeChunkPutsReply(statuses));
+    });
   });
+  servePassedPuts(calls, (puts, done) => putAll(store, puts, false, done));
   calls.serve(chunkGetMessage, (_from, body, reply) => {
     const keys = decodeChunkGet(body);
     if (keys === null) return;
@@ -104,6 +96,26 @@ export function serveChunks(calls: Calls, store: Store, self: BrickNumber): void
     if (keys === null) return;
     void store.chunks.areShared(keys).then((areShared) => reply(encodeChunkHasReply(areShared)));
   });
+}
+
+/** Calls `done` when the last chunk has been stored or refused. */
+function putAll(
+  store: Store,
+  puts: readonly ChunkPut[],
+  isOwn: boolean,
+  done: (statuses: PutStatus[]) => void,
+): void {
+  store.chunks.loadNow(puts.map(({ key }) => key));
+  const statuses: PutStatus[] = [];
+  let waiting = puts.length;
+  for (const [at, put] of puts.entries()) {
+    putChecked(store, put, isOwn, (status) => {
+      assert(statuses[at] === undefined, "a put is answered once");
+      statuses[at] = status;
+      waiting -= 1;
+      if (waiting === 0) done(statuses);
+    });
+  }
 }
 
 /**

@@ -34,6 +34,7 @@ import { notifyMutants } from "./notify-mutants.ts";
 import { oldDataMutants } from "./old-data-mutants.ts";
 import { operatorMutants } from "./operator-mutants.ts";
 import { overlayMutants } from "./overlay-mutants.ts";
+import { passedCopyMutants } from "./passed-copy-mutants.ts";
 import { pastRecordMutants } from "./past-record-mutants.ts";
 import { pinMutants } from "./pin-mutants.ts";
 import { portMutants } from "./port-mutants.ts";
@@ -95,6 +96,7 @@ export const mutants: readonly Mutant[] = [
   ...codeRuleMutants,
   ...codeUpkeepMutants,
   ...limitMutants,
+  ...passedCopyMutants,
   ...pinMutants,
   ...portMutants,
   ...repositoryUseMutants,

@@ -18,6 +18,7 @@ import {
   spreadOverDomains,
 } from "./failure-domain.ts";
 import { fillWeights } from "./fill-weights.ts";
+import { areSiblings } from "./machines.ts";
 
 export { isLasting };
 
@@ -252,14 +253,39 @@ export function localCopyPlacement(
 ): Placement {
   return cached(state, `local copy ${copies} ${gateway}`, () => {
     const brick = brickOf(state, gateway);
-    const isFirst =
-      brick !== undefined &&
-      takesNew(brick) &&
-      paceOf(brick) === "free" &&
-      !isCrowded(brick, clusterUsedShare(state), crowdedGateway) &&
-      !isAheadInLargeDomain(state, brick, copies);
+    const isFirst = brick !== undefined && takesLocalCopies(state, brick, copies);
     return writePlacement(state, copies, isFirst ? gateway : null);
   });
+}
+
+/** The brick for a chunk's local copy. The gateway's and its siblings share them by free space. */
+export function localBrickFor(
+  state: ClusterState,
+  copies: number,
+  gateway: BrickNumber,
+  key: Buffer,
+): BrickNumber {
+  const siblings = cached(state, `siblings ${copies} ${gateway}`, () =>
+    placementOf(state, {
+      copies: 1,
+      eligible: (brick) =>
+        areSiblings(state, gateway, brick.number) &&
+        !isBypassed(brick) &&
+        takesLocalCopies(state, brick, copies),
+      spaceOf: writableBytesOf,
+    }),
+  );
+  return (siblings.size > 1 ? siblings.order(key) : siblings.bricks)[0] ?? gateway;
+}
+
+/** A brick that is short of space still does, until it has to throttle writes. */
+function takesLocalCopies(state: ClusterState, brick: BrickRecord, copies: number): boolean {
+  return (
+    takesNew(brick) &&
+    paceOf(brick) !== "throttled" &&
+    !isCrowded(brick, clusterUsedShare(state), crowdedGateway) &&
+    !isAheadInLargeDomain(state, brick, copies)
+  );
 }
 
 /**

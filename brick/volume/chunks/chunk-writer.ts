@@ -1,23 +1,10 @@
-import {
-  chunkPutMessage,
-  decodeChunkPutReply,
-  encodeChunkPut,
-  type PutStatus,
-  putStatus,
-} from "../../chunk/chunk-messages.ts";
-import type { ChunkOrigin, PutPurpose } from "../../chunk/key.ts";
+import { type PutStatus, putStatus } from "../../chunk/chunk-messages.ts";
 import { chunkReleaseMessage, encodeChunkRelease } from "../../chunk/mark-messages.ts";
-import type { OwnedKey, Owner } from "../../chunk/owner.ts";
-import {
-  chunkPutsMessage,
-  decodeChunkPutsReply,
-  encodeChunkPuts,
-  putsBytesMax,
-  putsMax,
-} from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { areTogether, inOtherDomains } from "../../cluster/placement/failure-domain.ts";
+import { areSiblings } from "../../cluster/placement/machines.ts";
 import {
+  localBrickFor,
   localCopyPlacement,
   type Placement,
   reservePlacement,
@@ -33,135 +20,26 @@ import {
 } from "../../cluster/placement/redundancy.ts";
 import { paceOf } from "../../cluster/space/brick-space.ts";
 import { runSlots, slotBytes } from "../../log/slot-table.ts";
-import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { TimerHandle } from "../../platform/platform.ts";
-import type { CallReply } from "../../rpc/calls.ts";
 import type { BrickNumber } from "../../sizes.ts";
-import { ByBrick } from "./by-brick.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 import { type Guarded, type GuardedSource, guardChunk } from "./chunk-guard.ts";
 import { LocalCopyPolicy } from "./local-copy-policy.ts";
+import { type Put, PutSender, type PutsReply } from "./put-sender.ts";
 import { StoreWindow } from "./store-window.ts";
+import {
+  type Asked,
+  type ChunkToStore,
+  type Copies,
+  type StoreOutcome,
+  Storing,
+} from "./storing.ts";
+
+export type { ChunkToStore, StoreOutcome };
 
 /** How often requests in flight are checked for slow ones. */
 const sweepEveryMs = 50;
 const retryEveryMs = 200;
-
-export type StoreOutcome =
-  /** On success, the chunk is protected from GC since `gcEpoch`, which began before any request. */
-  { ok: true; holders: readonly BrickNumber[]; gcEpoch: number } | { ok: false; fault: "no_space" };
-
-interface Copies {
-  readonly copies: number;
-  readonly degradedWrites: boolean;
-  /** The brick with the volume's pinned copy. It gets every chunk while it is up and has space. */
-  readonly pin?: BrickNumber;
-}
-
-/**
- * A brick that was asked to store a chunk:
- *
- *     waiting ──slow──▶ hedged      another brick is asked in its place; it may still answer
- *        └───────┬────────┘
- *                ├──▶ refused       it cannot: no_space, bad
- *                └──▶ late          it did not answer, or is busy: asked again after a while
- */
-interface Asked {
-  readonly brick: BrickNumber;
-  readonly sinceMs: number;
-  state: "waiting" | "hedged" | "refused" | "late";
-  /**
-   * Set after a `bad` reply. The chunk is then sent in its own message, whose checksum covers the
-   * data. So a second `bad` is the brick's fault, not the network's.
-   */
-  alone: boolean;
-}
-
-export interface ChunkToStore extends OwnedKey {
-  readonly origin: ChunkOrigin;
-  readonly data: readonly Buffer[];
-  readonly lengthBytes: number;
-  /** Pooled memory of `data`. The caller holds it until the chunk is stored or abandoned. */
-  readonly memory: LentMemory | null;
-  /** Decides how much of a brick's space reserve the chunk may use. Defaults to "new". */
-  readonly purpose?: PutPurpose;
-  /** Bricks to try before those in the key's placement order, best first. */
-  readonly preferred?: readonly BrickNumber[];
-  /** The chunk was stored before, and only needs new protection from GC. */
-  readonly isRenewal?: boolean;
-  /** Has a brick store the chunk by other means than a put. No answer in time gives null. */
-  readonly send?: (
-    brick: BrickNumber,
-    gcEpoch: number,
-    answered: (status: PutStatus | null) => void,
-  ) => void;
-}
-
-class Storing {
-  readonly key: Buffer;
-  readonly owner: Owner;
-  readonly origin: ChunkOrigin;
-  readonly data: readonly Buffer[];
-  readonly lengthBytes: number;
-  /** The pooled memory of `data`, held by each message in flight that carries it. */
-  readonly memory: LentMemory | null;
-  readonly purpose: PutPurpose;
-  readonly preferred: readonly BrickNumber[] | undefined;
-  /** The GC epoch before the first request. */
-  gcEpoch: number;
-  readonly volume: () => Copies;
-  /** Whether the local brick should take a copy, regardless of the key's placement. */
-  readonly withLocalCopy: boolean;
-  /** The key that places the chunk, if it is a part of a run; see `runKeyOf`. */
-  runKey: Buffer | null = null;
-  send: ChunkToStore["send"];
-  readonly done: (outcome: StoreOutcome) => void;
-  readonly stored: BrickNumber[] = [];
-  /** Those of `stored` that did not have the chunk before. */
-  readonly written: BrickNumber[] = [];
-  asked: Asked[] = [];
-  retryAtMs = 0;
-  ended = false;
-  /** Its index in the writer's `#active`. */
-  activeAt = -1;
-
-  constructor(
-    { key, owner, origin, data, lengthBytes, memory, purpose = "new", preferred }: ChunkToStore,
-    { gcEpoch, withLocalCopy }: { gcEpoch: number; withLocalCopy: boolean },
-    volume: () => Copies,
-    done: (outcome: StoreOutcome) => void,
-  ) {
-    this.key = key;
-    this.owner = owner;
-    this.origin = origin;
-    this.data = data;
-    this.lengthBytes = lengthBytes;
-    this.memory = memory;
-    this.purpose = purpose;
-    this.preferred = preferred;
-    this.gcEpoch = gcEpoch;
-    this.volume = volume;
-    this.withLocalCopy = withLocalCopy;
-    this.done = done;
-  }
-
-  get isInFlight(): boolean {
-    return this.asked.some(({ state }) => state === "waiting" || state === "hedged");
-  }
-
-  isLate(): boolean {
-    return this.asked.some(({ state }) => state === "late");
-  }
-
-  forget(state: Asked["state"]): void {
-    this.asked = this.asked.filter((asked) => asked.state !== state);
-  }
-}
-
-interface Put {
-  readonly storing: Storing;
-  readonly asked: Asked;
-}
 
 export interface StoreHandle {
   /** Stops storing the chunk. `done` will not be called. */
@@ -180,15 +58,17 @@ export class ChunkWriter {
   readonly #context: ChunkContext;
   readonly #active: Storing[] = [];
   readonly #window = new StoreWindow<Storing>();
-  readonly #outgoing = new ByBrick<Put>();
+  readonly #sender: PutSender;
   readonly #localCopyPolicy = new LocalCopyPolicy();
   #sweep: TimerHandle | null = null;
   /** The cluster state at the last periodic check for slow requests. */
   #stateSeen: ClusterState | null = null;
-  #closed = false;
 
   constructor(context: ChunkContext) {
     this.#context = context;
+    this.#sender = new PutSender(context, this.#localCopyPolicy, (reply) =>
+      this.#handleReply(reply),
+    );
   }
 
   /** Whether this brick is asked to keep a copy of new chunks now. */
@@ -244,10 +124,8 @@ export class ChunkWriter {
   }
 
   close(): void {
-    this.#closed = true;
     for (const storing of this.#active) storing.ended = true;
     this.#active.length = 0;
-    this.#outgoing.takeAll();
     this.#sweep?.cancel();
     this.#sweep = null;
   }
@@ -323,12 +201,13 @@ export class ChunkWriter {
     return paceOf(brickOf(this.#context.state(), brick)) !== "free";
   }
 
-  #placementOf({ purpose, withLocalCopy, volume }: Storing): Placement {
+  #placementOf({ purpose, withLocalCopy, volume, key, runKey }: Storing): Placement {
     const state = this.#context.state();
     const { copies } = volume();
     if (purpose !== "new") return reservePlacement(state, copies);
     if (!withLocalCopy) return writePlacement(state, copies);
-    return localCopyPlacement(state, copies, this.#context.self);
+    const local = localBrickFor(state, copies, this.#context.self, runKey ?? key);
+    return localCopyPlacement(state, copies, local);
   }
 
   /** The bricks that may take the chunk, the best first. */
@@ -382,92 +261,34 @@ export class ChunkWriter {
   }
 
   #ask(storing: Storing, brick: BrickNumber): void {
-    const { clock } = this.#context.platform;
-    const asked: Asked = { brick, sinceMs: clock.nowMs(), state: "waiting", alone: false };
+    const sinceMs = this.#context.platform.clock.nowMs();
+    const asked: Asked = {
+      brick,
+      sinceMs,
+      state: "waiting",
+      alone: false,
+      via: [],
+      isResent: false,
+    };
     storing.asked.push(asked);
-    this.#queue({ storing, asked });
+    this.#sender.queue({ storing, asked });
   }
 
-  #queue(put: Put): void {
-    const { storing, asked } = put;
-    if (storing.send !== undefined) {
-      storing.send(asked.brick, storing.gcEpoch, (status) => {
-        const statuses = status === null ? null : [status];
-        this.#handleReply(asked.brick, [put], asked.sinceMs, status !== null, statuses);
-      });
-      return;
-    }
-    if (this.#outgoing.isEmpty) this.#context.platform.clock.soon(() => this.#flush());
-    this.#outgoing.add(put.asked.brick, put);
-  }
-
-  /** Packs the queued chunks into as few messages as possible. */
-  #flush(): void {
-    for (const { brick, items } of this.#outgoing.takeAll()) {
-      // Skip abandoned chunks, whose memory may have been reused.
-      const wanted = items.filter(({ storing }) => !storing.ended);
-      for (const put of wanted) if (put.asked.alone) this.#send(brick, [put]);
-      const puts = wanted.filter(({ asked }) => !asked.alone);
-      if (puts.length === 0) continue;
-      let from = 0;
-      let bytes = 0;
-      for (const [at, { storing }] of puts.entries()) {
-        bytes += storing.lengthBytes;
-        if (at - from < putsMax && bytes <= putsBytesMax) continue;
-        this.#send(brick, puts.slice(from, at));
-        from = at;
-        bytes = storing.lengthBytes;
-      }
-      this.#send(brick, puts.slice(from));
-    }
-  }
-
-  #send(brick: BrickNumber, puts: readonly Put[]): void {
-    const { calls, platform, options, self } = this.#context;
-    if (this.#closed) return;
-    const sinceMs = platform.clock.nowMs();
-    const chunks = puts.map(({ storing }) => storing);
-    // Send the batch's newest GC epoch, so that every chunk is protected for long enough.
-    const gcEpoch = Math.max(...chunks.map((storing) => storing.gcEpoch));
-    const alone = puts[0]!.asked.alone ? chunks[0]! : null;
-    const type = alone === null ? chunkPutsMessage : chunkPutMessage;
-    const body =
-      alone === null
-        ? encodeChunkPuts(chunks, gcEpoch)
-        : encodeChunkPut(alone.key, alone.origin, alone.data, gcEpoch, alone.purpose, alone.owner);
-    for (const { memory } of chunks) memory?.hold();
-    const localBytes =
-      brick === self ? chunks.reduce((sum, { lengthBytes }) => sum + lengthBytes, 0) : 0;
-    this.#localCopyPolicy.putSent(localBytes);
-    const answered = (reply: CallReply) => {
-      this.#localCopyPolicy.putAnswered(localBytes);
-      const statuses = alone === null ? batchStatuses(reply) : singleStatus(reply);
-      this.#handleReply(brick, puts, sinceMs, reply.ok, statuses);
-    };
-    const release = () => {
-      for (const { memory } of chunks) memory?.release();
-    };
-    // In a batch, the checksum covers only the header. The receiver verifies each chunk by its key.
-    const sealedParts = alone === null ? 1 : undefined;
-    calls.call(brick, type, body, options.chunkTimeoutMs, answered, release, sealedParts);
-  }
-
-  #handleReply(
-    brick: BrickNumber,
-    puts: readonly Put[],
-    sinceMs: number,
-    inTime: boolean,
-    statuses: readonly PutStatus[] | null,
-  ): void {
+  #handleReply(reply: PutsReply): void {
+    const { brick, puts, sinceMs, inTime, isPassedOn, statuses } = reply;
     const { health, platform } = this.#context;
     const nowMs = platform.clock.nowMs();
-    if (!inTime) health.timedOut(brick, nowMs);
-    else if (!this.#mayHoldBack(brick)) health.answered(brick, nowMs - sinceMs);
+    if (!inTime && !isPassedOn) health.timedOut(brick, nowMs);
+    if (inTime && !this.#mayHoldBack(brick)) health.answered(brick, nowMs - sinceMs);
     const fit = statuses?.length === puts.length ? statuses : null;
     let garbageBytes = 0;
-    for (const [at, { storing, asked }] of puts.entries()) {
-      if (!storing.ended) this.#handleStatus(storing, asked, inTime, fit?.[at] ?? null);
-      else if (fit?.[at] === putStatus.stored) garbageBytes += storing.lengthBytes;
+    for (const [at, put] of puts.entries()) {
+      const { storing } = put;
+      const status = fit?.[at] ?? null;
+      // A chunk that was resent gets two answers, and the first may have made its brick a holder.
+      if (storing.stored.includes(brick)) continue;
+      if (!storing.ended) this.#handleStatus(put, status, reply);
+      else if (status === putStatus.stored) garbageBytes += storing.lengthBytes;
     }
     if (garbageBytes > 0) this.#reportGarbage(brick, garbageBytes);
     this.#beginWaiting();
@@ -487,20 +308,32 @@ export class ChunkWriter {
     }
   }
 
-  #handleStatus(storing: Storing, asked: Asked, inTime: boolean, status: PutStatus | null): void {
+  #handleStatus(put: Put, status: PutStatus | null, { inTime, isPassedOn }: PutsReply): void {
+    const { storing, asked } = put;
     if (status === putStatus.stored || status === putStatus.deduplicated) {
-      storing.asked.splice(storing.asked.indexOf(asked), 1);
-      storing.stored.push(asked.brick);
-      const { self } = this.#context;
-      const isDuplicate = status === putStatus.deduplicated;
-      if (asked.brick !== self) this.#localCopyPolicy.recordRemoteCopy(isDuplicate);
-      if (!isDuplicate) storing.written.push(asked.brick);
-    } else if (status === putStatus.bad && !asked.alone) {
+      this.#noteStored(put, status === putStatus.deduplicated && !asked.isResent);
+    } else if (isPassedOn && asked.isResent) return;
+    else if (isPassedOn && !inTime) this.#resendDirectly(put);
+    else if (status === putStatus.bad && !asked.alone) {
       asked.alone = true;
-      this.#queue({ storing, asked });
-      return;
+      asked.via = [];
+      this.#sender.queue(put);
     } else asked.state = !inTime || status === putStatus.busy ? "late" : "refused";
     this.#advance(storing);
+  }
+
+  #noteStored({ storing, asked: { brick } }: Put, isDuplicate: boolean): void {
+    storing.asked = storing.asked.filter((asked) => asked.brick !== brick);
+    storing.stored.push(brick);
+    const isLocal = areSiblings(this.#context.state(), this.#context.self, brick);
+    if (!isLocal) this.#localCopyPolicy.recordRemoteCopy(isDuplicate);
+    if (!isDuplicate) storing.written.push(brick);
+  }
+
+  #resendDirectly(put: Put): void {
+    const { brick, via } = put.asked;
+    this.#context.platform.trace("chunk.resent", { brick, via });
+    this.#sender.resendDirectly(put);
   }
 
   #giveUp(storing: Storing): void {
@@ -535,6 +368,32 @@ export class ChunkWriter {
     return nowMs - sinceMs >= this.#context.health.writeHedgeAfterMs(brick);
   }
 
+  /** Whether a local brick throttles a chunk that another brick would take at once. */
+  #isLocalCopyHeld(storing: Storing, { brick, sinceMs }: Asked, nowMs: number): boolean {
+    const { health, self } = this.#context;
+    if (nowMs - sinceMs < health.writeHedgeAfterMs(brick)) return false;
+    const isLocalCopy = storing.withLocalCopy && storing.purpose === "new" && !storing.preferred;
+    if (!isLocalCopy || !areSiblings(this.#context.state(), self, brick)) return false;
+    const other = this.#replacementOf(storing, brick);
+    return other !== null && !this.#mayHoldBack(other);
+  }
+
+  #replacementOf(storing: Storing, brick: BrickNumber): BrickNumber | null {
+    const others = this.#expected(storing).filter((other) => other !== brick);
+    return this.#nextBrick(storing, others);
+  }
+
+  /** Whether a chunk that is to be passed on is overdue, or a brick before its own one is. */
+  #isStuckOnTheWay({ storing, asked }: Put, nowMs: number): boolean {
+    if (asked.state !== "waiting" || asked.via.length === 0) return false;
+    const { bricks } = this.#context.state();
+    const isStuck = (other: Asked) =>
+      asked.via.includes(other.brick) &&
+      other.state !== "refused" &&
+      (!isReachable(bricks[other.brick]) || this.#isOverdue(other, nowMs));
+    return this.#isOverdue(asked, nowMs) || storing.asked.some(isStuck);
+  }
+
   #checkDeadlines(): void {
     const nowMs = this.#context.platform.clock.nowMs();
     const state = this.#context.state();
@@ -544,13 +403,17 @@ export class ChunkWriter {
     for (const storing of [...this.#active]) {
       let mustAdvance = stateIsNew;
       for (const asked of storing.asked) {
+        if (this.#isStuckOnTheWay({ storing, asked }, nowMs))
+          this.#resendDirectly({ storing, asked });
+      }
+      for (const asked of storing.asked) {
         if (asked.state !== "waiting") continue;
-        if (!this.#isOverdue(asked, nowMs)) continue;
+        if (!this.#isOverdue(asked, nowMs) && !this.#isLocalCopyHeld(storing, asked, nowMs))
+          continue;
         // No other brick can take the place of a pinned brick.
         if (asked.brick === this.#missingPin(storing)) continue;
         // Without another brick to ask, keep waiting for this one.
-        const others = this.#expected(storing).filter((brick) => brick !== asked.brick);
-        if (this.#nextBrick(storing, others) === null) break;
+        if (this.#replacementOf(storing, asked.brick) === null) break;
         asked.state = "hedged";
         this.#context.stats.writeHedges += 1;
         this.#context.platform.trace("chunk.hedged", { brick: asked.brick });
@@ -571,15 +434,6 @@ function runKeyOf({ key, origin, lengthBytes }: ChunkToStore, before?: Storing):
   if (lengthBytes < slotBytes) return null;
   if (origin.grain % runSlots === 0) return key;
   return before?.origin.grain === origin.grain - 1 ? before.runKey : null;
-}
-
-function singleStatus(reply: CallReply): PutStatus[] | null {
-  const status = reply.ok ? decodeChunkPutReply(reply.body) : null;
-  return status === null ? null : [status];
-}
-
-function batchStatuses(reply: CallReply): PutStatus[] | null {
-  return reply.ok ? decodeChunkPutsReply(reply.body) : null;
 }
 
 function refusersOf({ asked }: Storing): BrickNumber[] {

@@ -7,6 +7,7 @@ import {
   uncached,
   write,
 } from "../../../test/testing/volume/gateway-bench.ts";
+import { noPressure } from "../../cluster/space/brick-space.ts";
 import { Prng } from "../../platform/prng.ts";
 import { KiB, MiB } from "../../sizes.ts";
 import { LocalCopyPolicy } from "./local-copy-policy.ts";
@@ -45,6 +46,27 @@ test("a brick that is fuller than others takes fewer copies, even from its own g
   // The brick has 0.4 of the 3.4 units of free space, so it gets 2 * 0.4 / 3.4 of the chunks.
   const expected = chunkCount * (0.8 / 3.4);
   assert.ok(Math.abs(counts[1]! - expected) < 25, counts.join());
+});
+
+test("a brick that is short of space keeps local copies, until it throttles writes", async () => {
+  for (const throttled of [false, true]) {
+    const cluster = makeCluster(53);
+    cluster.setBrick(2, { pressure: { ...noPressure, short: true, throttled } });
+    await writeAll(cluster, 2);
+    assert.equal(chunksOf(cluster)[1] === chunkCount, !throttled);
+  }
+});
+
+test("a local copy that is held back for space goes to a brick that has space", async () => {
+  const cluster = makeCluster(54);
+  cluster.setBrick(4, { pressure: { ...noPressure, short: true } });
+  const bench = makeBench(cluster, {}, 1, 4);
+  const { receive } = cluster.brick(4);
+  cluster.brick(4).receive = (from, message) => from === 4 || receive(from, message);
+  const sinceMs = cluster.time.nowMs;
+  assert.deepEqual(await write(bench, 0, content.subarray(0, 64 * KiB)), { ok: true });
+  assert.equal(bench.stats.writeHedges, 1);
+  assert.ok(cluster.time.nowMs - sinceMs < 500);
 });
 
 test("gateways that write identical data do not each keep a local copy", async () => {

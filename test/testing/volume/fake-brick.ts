@@ -29,6 +29,7 @@ import {
 import type { Message, Platform } from "../../../brick/platform/platform.ts";
 import { Calls } from "../../../brick/rpc/calls.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
+import { servePassedPuts } from "../../../brick/store/passed-puts.ts";
 import type { SliceRead } from "../../../brick/store/reads/slice-reads.ts";
 
 /** For tests: a brick that keeps chunks in memory. */
@@ -109,6 +110,10 @@ export class FakeBrick {
     calls.serveData(chunkPutsMessage, (_from, { parts }, reply) => {
       this.puts += 1;
       reply(encodeChunkPutsReply(decodeChunkPuts(parts)!.map((put) => this.#put(put))));
+    });
+    servePassedPuts(calls, (puts, done) => {
+      this.puts += 1;
+      done(puts.map((put) => this.#put(put)));
     });
     calls.serve(chunkGetMessage, (_from, body, reply) => {
       this.gets += 1;

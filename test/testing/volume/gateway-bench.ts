@@ -33,6 +33,7 @@ export interface Bench {
   cluster: FakeCluster;
   gateway: Gateway;
   stats: VolumeStats;
+  health: BrickLatency;
   lease: { valid: boolean };
   fencedEpochs: number[];
 }
@@ -84,7 +85,7 @@ export function makeBench(
   cluster.onState.add(() => {
     gateway.attached.onState(cluster.state.volumes[name]!);
   });
-  return { cluster, gateway, stats, lease, fencedEpochs };
+  return { cluster, gateway, stats, health: context.health, lease, fencedEpochs };
 }
 
 export function makeCluster(seed: number, volume = {}, bricks = 4): FakeCluster {
