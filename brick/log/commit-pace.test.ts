@@ -24,3 +24,45 @@ test("neither a few stalls nor long batches make a fast disk count as slow", () 
   commit(pace, 1000, 8, 4 * MiB);
   assert.equal(pace.isFlushSlow, false);
 });
+
+/** A pace whose flushes have long taken 2 ms, and whose gateways have each announced a round. */
+function paceInRounds(...gateways: number[]): CommitPace {
+  const pace = new CommitPace();
+  for (let commit = 0; commit < 100; commit += 1) pace.noteFlush(2, 4096);
+  for (const gateway of gateways) pace.endRound(gateway, false);
+  pace.countQueued({}, 1);
+  return pace;
+}
+
+test("a commit waits for the ends of all announced rounds, and the next one does so again", () => {
+  const pace = paceInRounds(1, 2);
+  pace.endRound(1, false);
+  assert.equal(pace.waitMs(0), 4);
+  pace.endRound(2, true);
+  assert.equal(pace.waitMs(1), 0);
+  pace.countQueued({}, -1);
+  pace.noteBegun();
+  pace.countQueued({}, 1);
+  assert.equal(pace.waitMs(10), 4);
+  pace.endRound(1, false);
+  assert.equal(pace.waitMs(11), 0);
+});
+
+test("a gateway that does not end its round delays one commit by two flush times", () => {
+  const pace = paceInRounds(1);
+  assert.deepEqual([pace.waitMs(10), pace.waitMs(13), pace.waitMs(14)], [4, 1, 0]);
+  pace.countQueued({}, -1);
+  pace.noteBegun();
+  pace.countQueued({}, 1);
+  assert.equal(pace.waitMs(20), 0);
+});
+
+test("rounds need steadily slow flushes, and a sick disk does not make their waits long", () => {
+  const pace = new CommitPace();
+  while (!pace.isFlushSlow) pace.noteFlush(500, 4096);
+  assert.equal(pace.slowFlushMs, 0);
+  for (let commit = 0; commit < 500; commit += 1) pace.noteFlush(500, 4096);
+  assert.equal(pace.slowFlushMs, 20);
+  pace.noteFlush(0.5, 4096);
+  assert.equal(pace.slowFlushMs, 0);
+});

@@ -1,4 +1,5 @@
-import { KiB } from "../sizes.ts";
+import { type BrickNumber, KiB } from "../sizes.ts";
+import { ExpectedRounds } from "./expected-rounds.ts";
 
 /** From this flush time on, waiting for a shared flush costs less than a flush of one's own. */
 const slowFlushMs = 1;
@@ -10,6 +11,10 @@ const riseMs = 0.05;
 /** After a host's commit, background records wait so many flush times for the next one. */
 const backgroundWaitFlushes = 5;
 const backgroundWaitMsMax = 100;
+/** Hosts' writes change their ways only once flushes have been slow for so many commits. */
+const steadyCommits = 16;
+/** Hosts' writes wait by flush times, but no sound disk's flush takes longer than this. */
+const soundFlushMsMax = 20;
 
 export interface Urgency {
   /** True if no host waits for the record, as with a copy made by repair. */
@@ -21,17 +26,25 @@ export interface Urgency {
 /**
  * On consumer flash and spinning disks, a flush takes milliseconds and holds up the whole disk. A
  * host's write that arrives meanwhile waits for it, and then for its own. So the log measures its
- * flushes. Where they are slow, records that no host waits for ride on a host's commit.
+ * flushes. Where they are slow, records that no host waits for ride on a host's commit, and
+ * a commit waits for the rounds that gateways announce.
  */
 export class CommitPace {
   /** About the time of a short commit on an idle disk. It falls at once, and rises slowly. */
   flushMs = 0;
+  #slowCommitCount = 0;
+  readonly #rounds = new ExpectedRounds();
   /** The queued records that hosts wait for. */
   #urgentCount = 0;
   #urgentCommitMs = Number.NEGATIVE_INFINITY;
 
   get isFlushSlow(): boolean {
     return this.flushMs >= slowFlushMs;
+  }
+
+  /** The unit in which rounds of writes are timed. It is 0 unless flushes are steadily slow. */
+  get slowFlushMs(): number {
+    return this.#slowCommitCount >= steadyCommits ? Math.min(this.flushMs, soundFlushMsMax) : 0;
   }
 
   /** Call when a record enters (1) or leaves (-1) the log's queue. */
@@ -43,6 +56,18 @@ export class CommitPace {
   noteFlush(tookMs: number, batchBytes: number): void {
     const raisedMs = this.flushMs * (1 + riseShare) + riseMs;
     this.flushMs = Math.min(tookMs, batchBytes > timedBytesMax ? this.flushMs : raisedMs);
+    this.#slowCommitCount = this.isFlushSlow ? this.#slowCommitCount + 1 : 0;
+  }
+
+  /** Call when all entries of a gateway's round have been appended to the log. */
+  endRound(gateway: BrickNumber, isLast: boolean): void {
+    this.#rounds.end(gateway, isLast);
+    if (this.#urgentCount === 0) this.#rounds.expectNext();
+  }
+
+  /** Call when a commit has taken its records. If it has left some, their round needs another. */
+  noteBegun(): void {
+    if (this.#urgentCount === 0) this.#rounds.expectNext();
   }
 
   noteCommitted(records: readonly Urgency[], nowMs: number): void {
@@ -51,7 +76,8 @@ export class CommitPace {
 
   /** How long the next commit should wait for more records. It begins at 0 or less. */
   waitMs(nowMs: number): number {
-    if (this.#urgentCount > 0 || !this.isFlushSlow) return 0;
+    if (this.#urgentCount > 0) return this.#rounds.waitMs(nowMs, this.slowFlushMs);
+    if (!this.isFlushSlow) return 0;
     const waitMs = Math.min(backgroundWaitMsMax, backgroundWaitFlushes * this.flushMs);
     return this.#urgentCommitMs + waitMs - nowMs;
   }

@@ -2,6 +2,7 @@ import { assert } from "../assert.ts";
 import { LatencyHistogram } from "../metrics/latency-histogram.ts";
 import { StageTimes, stage } from "../metrics/stage-times.ts";
 import type { Platform, TimerHandle } from "../platform/platform.ts";
+import type { BrickNumber } from "../sizes.ts";
 import { type BatchRecord, batchBytesMax, batchRecordsMax, encodeBatch } from "./batch.ts";
 import { alignUp, batchAlignBytes, batchHeaderBytes, recordBytesInBatch } from "./batch-format.ts";
 import type { CommitPace, Urgency } from "./commit-pace.ts";
@@ -144,6 +145,12 @@ export class Log {
     this.#wake();
   }
 
+  /** See `CommitPace.endRound`. */
+  endRound(gateway: BrickNumber, isLast: boolean): void {
+    this.pace.endRound(gateway, isLast);
+    this.#wake();
+  }
+
   /** Refuses the records of this stream if they are waiting for space. Returns whether any were. */
   refuseWaiting(stream: number): boolean {
     if (!this.#segments.isWaitingForSpace) return false;
@@ -187,6 +194,7 @@ export class Log {
     if (taken.records.length === 0) return;
     this.#isCommitting = true;
     this.#isHurried = false;
+    this.pace.noteBegun();
     this.#commit(taken).catch((error: unknown) => this.#platform.crash(error));
   }
 

@@ -25,6 +25,9 @@ interface HeldMessage {
 export class ColdReads {
   readonly #log: MapLog;
   #waitingCount = 0;
+  #loadedCount = 0;
+  /** Actions that wait until `#loadedCount` has reached their count, oldest first. */
+  readonly #after: { readonly loadedCount: number; readonly action: () => void }[] = [];
   /** For each shard, the primary's messages that are held, oldest first. */
   readonly #held = new Map<number, HeldMessage[]>();
 
@@ -87,6 +90,12 @@ export class ColdReads {
     });
   }
 
+  /** Runs the action once as many messages as are held now have been delivered. */
+  afterHeld(action: () => void): void {
+    if (this.#waitingCount === 0 || this.#after.length >= waitingMax) action();
+    else this.#after.push({ loadedCount: this.#loadedCount + this.#waitingCount, action });
+  }
+
   #deliverLoaded(shard: number): void {
     const held = this.#held.get(shard) ?? [];
     while (held[0]?.isLoaded || held.length > waitingMax) held.shift()!.deliver();
@@ -102,7 +111,9 @@ export class ColdReads {
     this.#waitingCount += 1;
     const finish = (result: T) => {
       this.#waitingCount -= 1;
+      this.#loadedCount += 1;
       done(result);
+      while (this.#after[0]?.loadedCount === this.#loadedCount) this.#after.shift()!.action();
     };
     void this.#log.queries.read(query, (result) => {
       if (loadingChunk === null) finish(result);

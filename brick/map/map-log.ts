@@ -197,6 +197,10 @@ export class MapLog implements StoreParticipant {
     });
   }
 
+  endRound(gateway: BrickNumber, isLast: boolean): void {
+    this.#store?.mapRecords.endRound(gateway, isLast);
+  }
+
   get queries(): TableQueries {
     return this.#queries!;
   }

@@ -26,6 +26,7 @@ import {
   mapChangesMessage,
   mapPastMessage,
 } from "./messages/past-messages.ts";
+import { encodeMapRound, type MapRound, mapRoundMessage } from "./messages/round-messages.ts";
 import { learnCommit, onOverlay, onPrepare, onRecords, onStart } from "./replica/backup-replica.ts";
 import { lookUp } from "./replica/look-up.ts";
 import { onAck, onHello, onNeed } from "./replica/primary.ts";
@@ -56,6 +57,9 @@ export class MessageDispatch {
     const cold = new ColdReads(log);
     this.#cold = cold;
     calls.serve(mapReplicaMessage, (from, body) => this.#onReplicaMessage(from, body));
+    calls.handle(mapRoundMessage, (round, _reply, from) =>
+      cold.afterHeld(() => this.#onRound(from, round)),
+    );
     const readWrite = (received: Received) => received.read(mapWriteWire);
     this.#serveChange(mapWriteMessage, readWrite, (replica, request, answer) =>
       cold.beforeChange(replica, request, () => onWrite(replica, request, answer)),
@@ -127,6 +131,12 @@ export class MessageDispatch {
         );
       } else reply(encode({ ...nothing, status: statusWithoutReplica(request) } as Answer));
     });
+  }
+
+  #onRound(gateway: BrickNumber, { isLast, bricks }: MapRound): void {
+    if (bricks.length === 0) this.#log.endRound(gateway, isLast);
+    const body = encodeMapRound({ isLast, bricks: [] });
+    for (const brick of bricks) this.#calls.tell(brick, mapRoundMessage, body);
   }
 
   #onReplicaMessage(from: BrickNumber, body: Buffer): void {

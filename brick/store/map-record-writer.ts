@@ -1,15 +1,19 @@
+import { isSliced } from "../chunk/outboard.ts";
 import { noOwner, type Owner } from "../chunk/owner.ts";
 import { type RecordChunk, recordType } from "../log/batch-format.ts";
 import type { Log, RecordLocation } from "../log/log.ts";
 import type { Segments } from "../log/segments.ts";
 import type { Claim } from "../log/space-claims.ts";
+import type { BrickNumber } from "../sizes.ts";
 import type { ChunkStore } from "./chunk-store.ts";
+import type { CarriedChunks } from "./slots/carried-chunks.ts";
 import type { StoreCounters } from "./store-counters.ts";
 
 interface MapRecordWriterDeps {
   readonly log: Log;
   readonly segments: Segments;
   readonly chunks: ChunkStore;
+  readonly carried: CarriedChunks;
   readonly counters: StoreCounters;
 }
 
@@ -42,7 +46,7 @@ export class MapRecordWriter {
       owner?: Owner;
     } = {},
   ): void {
-    const { counters, chunks } = this.#deps;
+    const { counters, chunks, carried } = this.#deps;
     counters.mapRecords += 1;
     let bodyBytes = 0;
     for (const part of parts) bodyBytes += part.length;
@@ -56,7 +60,16 @@ export class MapRecordWriter {
       stream,
       isBackground,
     };
-    chunks.appendRecord(record, (location) => done(location !== null, location));
+    chunks.appendRecord(record, (location) => {
+      if (location !== null && chunk !== null && isSliced(chunk.lengthBytes))
+        carried.add(chunk, parts, location);
+      done(location !== null, location);
+    });
+  }
+
+  /** The gateway has sent all entries of its round, so the log need not wait for more. */
+  endRound(gateway: BrickNumber, isLast: boolean): void {
+    this.#deps.log.endRound(gateway, isLast);
   }
 
   /** True while a record that cannot be refused is waiting for space. */

@@ -21,6 +21,7 @@ import { ChunkReads } from "./reads/chunk-reads.ts";
 import { OutboardFile } from "./reads/outboard-file.ts";
 import { SliceReads } from "./reads/slice-reads.ts";
 import { SlotReplay } from "./slot-replay.ts";
+import { CarriedChunks } from "./slots/carried-chunks.ts";
 import { SlotWriter } from "./slots/slot-writer.ts";
 import { IndexSpace, indexFloors } from "./space/index-space.ts";
 import { type StoreSpace, segmentBytesFor } from "./space/space.ts";
@@ -100,6 +101,7 @@ export class Store {
   readonly #files: SegmentFiles;
   readonly #log: Log;
   readonly #writer: SlotWriter;
+  readonly #carried: CarriedChunks;
   readonly #indexSpace: IndexSpace;
   readonly #startupReserve: StartupReserve;
   readonly #checkpoints: Checkpoints;
@@ -293,7 +295,9 @@ export class Store {
       logQueueBytesMax: memory.logQueueBytes,
       slices: new SliceReads({ index, files, reads, outboardFile }, memory.outboardCacheBytes),
     });
-    this.mapRecords = new MapRecordWriter({ ...shared, chunks: this.chunks });
+    const { chunks } = this;
+    this.#carried = new CarriedChunks({ clock, index, writer, slices: chunks.slices });
+    this.mapRecords = new MapRecordWriter({ ...shared, chunks, carried: this.#carried });
     const cleaner = new SegmentCleaner(identity, { ...logParts, writer, reads, outboardFile });
     const checkpoint = () => {
       this.checkpoint();
@@ -415,6 +419,7 @@ export class Store {
 
   /** Closes the store. A final record in the log shows the next startup that nothing is missing. */
   async close(): Promise<void> {
+    this.#carried.close();
     await this.#index.endLoads();
     this.throttle.close();
     this.#segments.endWaiting();

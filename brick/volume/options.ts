@@ -3,7 +3,7 @@ import { mapTimeoutMs } from "../map/messages/map-messages.ts";
 import { KiB, MiB } from "../sizes.ts";
 
 export interface VolumeOptions {
-  /** Data shorter than this is sent inside the map update. 0 disables this inlining. */
+  /** Data shorter than this is sent inside the map update, and up to 64 KiB may be. */
   readonly inlineMaxBytes: number;
   /** A command that takes longer than this fails with `unavailable`. */
   readonly operationDeadlineMs: number;

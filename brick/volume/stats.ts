@@ -25,9 +25,13 @@ export class VolumeStats {
   /** Counts grain writes whose data travelled inside the map update, and those stored before it. */
   piecesInline = 0;
   piecesStored = 0;
+  /** The inline ones that would have been stored first if many writes had waited. */
+  piecesInlineLarge = 0;
   piecesZero = 0;
   /** Counts grain writes of copy commands that only referenced an existing chunk. */
   piecesReferenced = 0;
+  /** Counts the rounds of small writes that were announced to the logs. */
+  writeRounds = 0;
   readHedges = 0;
   writeHedges = 0;
   /** Counts reads that found a chunk missing or damaged on a brick that the map lists for it. */

@@ -414,6 +414,11 @@ function startServices(
       return stats === null ? null : new Map(stats.mapped);
     },
     lateReplicas: (shard) => map.lateReplicas(shard),
+    slowFlushMs: () => (hasFeature(state(), "writeRounds") ? store.pace.slowFlushMs : 0),
+    onForeignWrite: (action) =>
+      map.onCommit.push(
+        ({ role }, { sequence }) => role.is === "backup" && sequence > 0 && action(),
+      ),
     mirrorGateOf: (uuid) => mirrors?.gateOf(uuid) ?? null,
     options: { ...caches, ...options.volumeOptions },
     hooks: { ...(options.hooks ?? noHooks), chunkLost: suspect },

@@ -102,7 +102,57 @@ export const slotMutants: readonly Mutant[] = [
       scenario: "no power cut in the life of slots loses a chunk or a slot",
     },
   ]),
+  ...inFile("brick/store/store-crash.slow.test.ts", [
+    {
+      name: "carried: the index points to a slot that is not durable",
+      file: "brick/store/slots/slot-writer.ts",
+      text: "this.#writingCount += 1;",
+      instead:
+        "this.#writingCount += 1;\n" +
+        "if (record.needsSlot) record.done({ ...slot, epoch: 1, lengthBytes: slotBytes });",
+      scenario: "no power cut loses a chunk on its way from a map record to a slot",
+    },
+    {
+      name: "carried: a torn slot replaces the copy in the log",
+      file: "brick/store/slot-replay.ts",
+      text: "hashed[at]!.key.equals(chunk.key)",
+      instead: "hashed[at]!.key.equals(chunk.key) || index.find(chunk.key) !== null",
+      scenario: "no power cut loses a chunk on its way from a map record to a slot",
+    },
+  ]),
+  ...inFile("test/sim/volumes/lone-writes.test.ts", [
+    {
+      name: "carried: every replica keeps a large chunk, whatever the volume wants",
+      file: "brick/volume/gateway/piece-write.ts",
+      text: "!isSmall && replicas.length > attached.record.copies",
+      instead: "false",
+      scenario: "a lone write makes no more copies than its volume wants",
+    },
+  ]),
+  ...inFile("brick/log/commit-pace.test.ts", [
+    {
+      name: "rounds: a log goes on waiting for a gateway that is gone",
+      file: "brick/log/expected-rounds.ts",
+      text: "if (waitMs <= 0) this.#open.clear();",
+      instead: "",
+      scenario: "a gateway that does not end its round delays one commit by two flush times",
+    },
+  ]),
   ...inFile("brick/store/slots/slots.test.ts", [
+    {
+      name: "carried: a move undoes a claim",
+      file: "brick/store/slots/carried-chunks.ts",
+      text: "const { owner, gcEpoch } = now;",
+      instead: "const { owner, gcEpoch } = { ...now, owner: 7 };",
+      scenario: "a carried chunk keeps the owner and the fate that it has when its slot is durable",
+    },
+    {
+      name: "carried: wrong bytes get block checks and a slot",
+      file: "brick/store/slots/carried-chunks.ts",
+      text: "!isIntact(chunk.key, bytes, slices)",
+      instead: "(isIntact(chunk.key, bytes, slices), false)",
+      scenario: "carried chunks get block checks, unless their bytes do not match their key",
+    },
     {
       name: "slots: a shared commit does not wait for its batch",
       file: "brick/log/side-writes.ts",

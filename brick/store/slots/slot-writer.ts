@@ -25,6 +25,11 @@ interface SlotWriterDeps {
   readonly counters: { slotBytesWritten: number };
 }
 
+interface ChunkRecord extends LogRecord {
+  /** True if the log has the chunk already. Without a slot, the record is then refused. */
+  readonly needsSlot?: boolean;
+}
+
 /** Chunks for neighbouring slots. */
 interface SlotWrite {
   readonly first: RecordLocation;
@@ -40,7 +45,7 @@ export class SlotWriter {
   queuedBytes = 0;
   backgroundBytes = 0;
   readonly #deps: SlotWriterDeps;
-  #queue: LogRecord[] = [];
+  #queue: ChunkRecord[] = [];
   #writingCount = 0;
   /** Chunks that do not fill a run share one. */
   readonly #sharedRun: SlotCursor = { segment: 0, run: 0 };
@@ -54,7 +59,7 @@ export class SlotWriter {
   }
 
   /** Like `Log.append`. Unless `done` puts its location into the index, the slot is dropped. */
-  append(record: LogRecord): void {
+  append(record: ChunkRecord): void {
     const { log, platform } = this.#deps;
     if (record.type !== recordType.chunk || record.bodyBytes !== slotBytes) {
       log.append(record);
@@ -87,7 +92,8 @@ export class SlotWriter {
       if (slot !== null) this.#addTo(writes, slot, record);
       else {
         this.#countQueued(record, -1);
-        log.append(record);
+        if (record.needsSlot === true) record.done(null);
+        else log.append(record);
       }
     }
     this.#queue = queue.slice(at);

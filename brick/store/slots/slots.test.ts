@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isBlockChecks } from "../../chunk/block-checks.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { noOwner, type Owner } from "../../chunk/owner.ts";
 import { slotBytes } from "../../log/slot-table.ts";
@@ -394,6 +395,78 @@ test("background puts do not wait for a host whose put is stuck behind them", as
     await turns();
     assert.deepEqual([store.chunks.has(keyOf(101)), platform.crashed], [true, null]);
   }
+});
+
+/** Logs a map record that carries the chunk. */
+function carry({ store }: Scene, key: Buffer, bytes: Buffer, owner = noOwner): Promise<unknown> {
+  const chunk = { key, offsetBytes: 8, lengthBytes: bytes.length, origin };
+  const options = { claim: "reserve", owner } as const;
+  return new Promise((done) =>
+    store.mapRecords.append([Buffer.alloc(8), bytes], chunk, done, options),
+  );
+}
+
+async function settleCarried({ platform }: Scene): Promise<void> {
+  platform.fireTimers();
+  await turns().then(turns);
+}
+
+const isInSlot = ({ store }: Scene, number: number) =>
+  store.chunks.locate(keyOf(number))!.offsetBytes % slotBytes === 0;
+
+test("a chunk that a map record carries takes one flush, and gets its slot afterwards", async () => {
+  const scene = await slowScene();
+  const before = scene.platform.events.length;
+  await carry(scene, keyOf(2), bytesOf(2));
+  assert.deepEqual(callsSince(scene.platform, before), ["write segment", "sync segment"]);
+  assert.deepEqual(await (await Scene.open(scene.image())).stored(), [1, 2]);
+  scene.store.pace.flushMs = 0;
+  await settleCarried(scene);
+  assert.ok(isInSlot(scene, 2));
+});
+
+test("a carried chunk keeps the owner and the fate that it has when its slot is durable", async () => {
+  const scene = await Scene.open();
+  const { chunks } = scene.store;
+  await scene.put([1]);
+  for (const number of [2, 3, 4]) await carry(scene, keyOf(number), bytesOf(number), 7 as Owner);
+  const goOn = scene.hold(/write log.slots/);
+  await settleCarried(scene);
+  chunks.protect(keyOf(3), 8 as Owner);
+  chunks.drop(keyOf(4));
+  goOn();
+  await turns().then(turns);
+  assert.ok(isInSlot(scene, 2) && isInSlot(scene, 3));
+  assert.deepEqual([chunks.ownerOf(keyOf(2)), chunks.ownerOf(keyOf(3))], [7, noOwner]);
+  assert.equal(chunks.has(keyOf(4)), false);
+});
+
+test("carried chunks get block checks, unless their bytes do not match their key", async () => {
+  const scene = await Scene.open();
+  scene.store.chunks.slices.keepsBlockChecks = () => true;
+  const half = bytesOf(3).subarray(slotBytes / 2);
+  await carry(scene, keyOf(2), bytesOf(2));
+  await carry(scene, chunkKey(half), half);
+  await carry(scene, keyOf(4), bytesOf(5));
+  await settleCarried(scene);
+  assert.equal(isInSlot(scene, 4), false);
+  // After a restart only stored outboards are block checks.
+  await scene.store.close();
+  await scene.restart();
+  for (const key of [keyOf(2), chunkKey(half)]) {
+    const read = await scene.store.chunks.slices.read(key, { first: 1, count: 1, inBlocks: true });
+    assert.ok(read.ok && isBlockChecks(read.outboard));
+  }
+});
+
+test("a carried chunk that finds no slot is not logged again", async () => {
+  const scene = await Scene.open();
+  await scene.put([1, 2, 3, 4]);
+  await carry(scene, keyOf(5), bytesOf(5));
+  scene.platform.freeBytes = 0;
+  const { flushes } = scene.store.counters;
+  await settleCarried(scene);
+  assert.deepEqual([isInSlot(scene, 5), scene.store.counters.flushes], [false, flushes]);
 });
 
 test("a full file system adds no slots, and the free ones are still used", async () => {

@@ -85,3 +85,51 @@ export async function recordSlots(prng: Prng, isFlushSlow: boolean): Promise<Rec
   await work.close();
   return { before: new DiskImage(), trace: platform.events, story: new StoreStory(segmentBytes) };
 }
+
+/** Records chunks of 64 KiB that map records carry, and their moves from the log to slots. */
+export async function recordCarried(prng: Prng): Promise<Recording> {
+  const platform = new TracePlatform();
+  let nowMs = 0;
+  platform.clock.nowMs = () => (nowMs += 1000);
+  interceptFiles(platform.disk, async (_call, path) => {
+    for (let turn = 0; turn < 4 && path.includes("slots-"); turn += 1) await settle();
+  });
+  const opened = await openStore(platform, segmentBytes);
+  const { store } = opened;
+  store.pace.flushMs = 2;
+  const work = new StoreWork(opened, prng, new StoreStory(segmentBytes));
+  const carry = async () => {
+    const chunk = chunkOf(prng.uint32(), slotBytes);
+    work.append(chunk);
+    await work.flush();
+    return chunk;
+  };
+  const checkpoint = () => {
+    store.checkpoint();
+    return store.checkpointed();
+  };
+  const beginMoves = async () => {
+    for (platform.fireTimers(); store.queuedBytes === 0; platform.fireTimers()) await settle();
+  };
+  const endMoves = async () => {
+    while (store.queuedBytes > 0) await settle();
+  };
+  // One chunk is dropped before its move and one during it, while a checkpoint runs.
+  const chunks = [await carry(), await carry(), await carry()];
+  work.drop(chunks[0]!);
+  await beginMoves();
+  work.dropMoving(chunks[1]!);
+  await checkpoint();
+  await endMoves();
+  // A host's commit and a checkpoint meet a move, and then the log's copies are recycled.
+  chunks.push(await carry());
+  await beginMoves();
+  await Promise.all([carry(), settle().then(checkpoint), endMoves()]);
+  await checkpoint();
+  await work.recycle();
+  assert.ok(store.counters.recycledSegments > 0);
+  for (const { key } of chunks.slice(2))
+    assert.equal(store.chunks.locate(key)!.offsetBytes % slotBytes, 0, "a chunk has a slot");
+  await work.close();
+  return { before: new DiskImage(), trace: platform.events, story: new StoreStory(segmentBytes) };
+}

@@ -279,14 +279,16 @@ export class StoreWork {
     if (known.length > 0) this.put(this.#prng.pick(known).chunk);
   }
 
-  append(inline: boolean): void {
+  /** Appends a map record. It carries the given chunk, or a small one if `inline` is true. */
+  append(inline: boolean | KnownChunk): void {
     const prng = this.#prng;
     const { store, counting } = this.#opened;
     const id = this.#story.submittedRecord + 1;
     this.#mark({ type: "submitRecord", id });
     const head = Buffer.alloc(4 + prng.between(0, 300));
     head.writeUInt32BE(id);
-    const known = inline ? chunkOf(prng.uint32(), 512 * prng.between(1, 3)) : null;
+    const known =
+      inline === true ? chunkOf(prng.uint32(), 512 * prng.between(1, 3)) : inline || null;
     if (known !== null) this.#mark({ type: "submitChunk", chunk: known });
     const parts = known === null ? [head] : [head, known.bytes];
     const location = { offsetBytes: head.length, lengthBytes: known?.bytes.length ?? 0, origin };
@@ -320,6 +322,15 @@ export class StoreWork {
     if (this.#isWritten(chunk)) return;
     this.#mark({ type: "drop", seed: chunk.seed });
     this.#opened.store.chunks.drop(chunk.key);
+  }
+
+  /**
+   * Drops a chunk while it moves. The move's record may follow the checkpoint that has the drop, so
+   * a start may find the chunk again, like one whose put was never answered.
+   */
+  dropMoving(chunk: KnownChunk): void {
+    this.drop(chunk);
+    this.#mark({ type: "submitChunk", chunk });
   }
 
   /** Makes a checkpoint, then runs a GC sweep that drops the given chunks. */

@@ -19,6 +19,7 @@ import type { SliceReader } from "../chunks/slice-reader.ts";
 import type { ProjectThrottles } from "../limits/project-throttles.ts";
 import { Throttle } from "../limits/throttle.ts";
 import type { VolumeOptions } from "../options.ts";
+import type { WriteRounds } from "../rounds/write-rounds.ts";
 import type { VolumeStats } from "../stats.ts";
 import type { VolumeDone, VolumeFault, VolumeTask } from "../volume.ts";
 import { AnswerHold } from "./answer-hold.ts";
@@ -40,6 +41,7 @@ export interface GatewayDeps extends InFlightDeps {
   readonly slices: SliceReader;
   readonly writer: ChunkWriter;
   readonly projectThrottles: ProjectThrottles;
+  readonly rounds: WriteRounds;
   /** Whether this brick's lease is valid, so that it may still answer commands for its volumes. */
   leaseValid(nowMs: number): boolean;
   /** The cipher for the volume's data, or null if it is not encrypted. */
@@ -69,6 +71,7 @@ export class AttachedVolume implements ShardLinkDeps {
   readonly ranges = new RangeLock();
   readonly commands: CommandsInFlight;
   readonly hold: AnswerHold;
+  readonly rounds: WriteRounds;
   readonly throttle: Throttle;
   readonly map: MapCache;
   readonly chunks: ChunkCache;
@@ -102,6 +105,7 @@ export class AttachedVolume implements ShardLinkDeps {
     this.options = options;
     this.stats = stats;
     this.hold = new AnswerHold(platform.clock);
+    this.rounds = deps.rounds;
     this.commands = new CommandsInFlight(this, deps);
     this.throttle = new Throttle(platform.clock, stats, this.commands);
     this.map = new MapCache({

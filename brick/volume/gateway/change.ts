@@ -1,4 +1,5 @@
 import type { VolumeRecord } from "../../cluster/cluster-state.ts";
+import { grainBytes } from "../../sizes.ts";
 import type { VolumeOptions } from "../options.ts";
 import type { CommandKind } from "../stats.ts";
 import type { CopyCommand, VolumeChange } from "../volume-command.ts";
@@ -44,7 +45,9 @@ export function writeOf(
   lengthBytes: number,
   { inlineMaxBytes }: VolumeOptions,
 ): Change {
-  const split = () => groupStored(splitWrite(offsetBytes, data), inlineMaxBytes);
+  // Both pieces of a write of one grain's length may travel inside map records.
+  const storedBytesMin = lengthBytes > grainBytes ? inlineMaxBytes : grainBytes;
+  const split = () => groupStored(splitWrite(offsetBytes, data), storedBytesMin);
   const locks = { offsetBytes, lengthBytes };
   return { kind: "write", lengthBytes, source: new WritePieces(split), access: "write", locks };
 }

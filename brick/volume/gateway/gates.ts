@@ -18,7 +18,8 @@ import type { Access } from "./unit-check.ts";
  *     answer    mirror, answer's lease, snapshot
  *
  * A command knows the gate that holds it, so a slow one says what it waits for. An open gate
- * allocates nothing.
+ * allocates nothing. A round (write-rounds.ts) is no gate: its writes are sent at once, and wait in
+ * the logs, which a slow command names.
  */
 
 /** Lets a command pass or refuses it, at once. */

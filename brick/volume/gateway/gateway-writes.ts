@@ -4,6 +4,7 @@ import type { LentMemory } from "../../memory/lent-memory.ts";
 import { LinkedSet, type ListNode } from "../../memory/linked-set.ts";
 import { pooledIn } from "../../memory/pooled-results.ts";
 import { stage } from "../../metrics/stage-times.ts";
+import { grainBytes } from "../../sizes.ts";
 import type { Piece } from "../piece.ts";
 import type { CommandKind } from "../stats.ts";
 import type { VolumeDone, VolumeFault } from "../volume.ts";
@@ -24,6 +25,11 @@ import type { Access } from "./unit-check.ts";
  */
 export const renewalsMax = 8;
 
+/** With more writes in flight, large chunks spread over all bricks, not only the map's replicas. */
+const fewWritesMax = 4;
+/** A deep queue drains for a moment after each flush, so it is remembered for so many commands. */
+const crowdedCommands = 16;
+
 const done: VolumeDone = { ok: true };
 const noPieces: readonly Piece[] = [];
 
@@ -41,6 +47,8 @@ export class Writes {
   /** Writes that may still commit, including those already answered with a timeout. */
   readonly unsettled = new LinkedSet<WriteOperation>();
   begunCount = 0;
+  /** `begunCount` when a command last found many others in flight. */
+  #crowdedAt = Number.NEGATIVE_INFINITY;
 
   constructor(attached: AttachedVolume, crossShardWrites: CrossShardWrites) {
     this.attached = attached;
@@ -49,7 +57,10 @@ export class Writes {
 
   run(change: Change, origin: Origin, resolve: (result: VolumeDone) => void): void {
     this.begunCount += 1;
-    passStartGates(new WriteOperation(this, change, origin, resolve));
+    if (this.unsettled.size >= fewWritesMax) this.#crowdedAt = this.begunCount;
+    const isLone =
+      change.lengthBytes <= grainBytes && this.begunCount - this.#crowdedAt > crowdedCommands;
+    passStartGates(new WriteOperation(this, change, origin, resolve, isLone));
   }
 }
 
@@ -69,6 +80,7 @@ export class Writes {
 class WriteOperation extends GatedOperation implements PieceCommand {
   readonly access: Access;
   readonly ranges: readonly Range[];
+  readonly isLone: boolean;
   memory: LentMemory | null;
   readonly #change: Change;
   readonly #unsettled: LinkedSet<WriteOperation>;
@@ -98,10 +110,12 @@ class WriteOperation extends GatedOperation implements PieceCommand {
     change: Change,
     origin: Origin,
     resolve: (result: VolumeDone) => void,
+    isLone: boolean,
   ) {
     super(attached, crossShardWrites, origin);
     const { access, locks } = change;
     this.access = access;
+    this.isLone = isLone;
     this.ranges = locks.also === undefined ? [locks] : [locks, locks.also];
     this.memory = origin.task?.memory ?? null;
     this.#change = change;
@@ -155,6 +169,7 @@ class WriteOperation extends GatedOperation implements PieceCommand {
       if (range.blockers > 0) this.locksMissing += 1;
     }
     this.#listNode = this.#unsettled.enter(this);
+    this.attached.rounds.countCommand(1, this.#change.lengthBytes);
     return true;
   }
 
@@ -311,6 +326,7 @@ class WriteOperation extends GatedOperation implements PieceCommand {
     const isShort = this.#shortPieces().length > 0;
     this.#state = "settled";
     this.#unsettled.leave(this.#listNode!);
+    this.attached.rounds.countCommand(-1, this.#change.lengthBytes);
     if (this.isCrossing) this.attached.hold.endCrossing();
     // The write has landed, so the answer must not say that it was cancelled.
     const fault = !landed ? this.#fault : isShort ? unavailable("too few copies were made") : null;

@@ -14,6 +14,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import type { Guarded } from "../chunks/chunk-guard.ts";
 import type { StoreHandle, StoreOutcome } from "../chunks/chunk-writer.ts";
 import type { Piece, ReferencedPart } from "../piece.ts";
+import type { Round } from "../rounds/write-rounds.ts";
 import type { VolumeFault } from "../volume.ts";
 import { awaitedBricksText, waitTexts } from "../wait-texts.ts";
 import type { AttachedVolume } from "./attached-volume.ts";
@@ -33,6 +34,8 @@ export interface PieceCommand {
   readonly attached: AttachedVolume;
   readonly crossShardWrites: CrossShardWrites;
   readonly startMs: number;
+  /** True if the command is no longer than a grain, and few others change the volume. */
+  readonly isLone: boolean;
   /** The pooled memory of the command's data. Set to null once it cannot be safely reused. */
   memory: LentMemory | null;
   /** Whether the command holds its range lock: it has started and may still commit. */
@@ -69,6 +72,7 @@ export class PieceWrite {
   #storing: StoreHandle | null = null;
   #link: ShardLink | null = null;
   #mapOperation: MapOperation | null = null;
+  #round: Round | null = null;
   /** True once the parts that belong to another shard are being, or have been, handed off. */
   #isHandedOff = false;
   #ended = false;
@@ -108,8 +112,10 @@ export class PieceWrite {
     const hashSinceMs = stats.stages.since(stage.writeHash);
     const key = this.#keyOf(piece.data);
     stats.stages.took(stage.writeHash, hashSinceMs);
-    if (piece.lengthBytes < options.inlineMaxBytes && this.#mayInline()) {
+    const isSmall = piece.lengthBytes < options.inlineMaxBytes;
+    if ((isSmall || this.#gainsFromOneFlush()) && this.#mayInline(isSmall)) {
       stats.piecesInline += 1;
+      if (!isSmall) stats.piecesInlineLarge += 1;
       // Never reuse the memory: nothing reports when the map message is done with it.
       this.#command.memory = null;
       this.#commit({ key, owner: this.#newOwner(), holders: [], inline: piece.data, gcEpoch: 0 });
@@ -155,15 +161,22 @@ export class PieceWrite {
     this.#storing?.abandon();
   }
 
+  /** Storing a chunk first costs a second flush, which a host with few writes waits for idly. */
+  #gainsFromOneFlush(): boolean {
+    return this.#command.isLone && this.#command.attached.rounds.areFlushesSlow;
+  }
+
   /**
    * Whether the chunk may travel inside the map update, to be stored by the shard's replicas. That
-   * needs enough replicas, including the volume's pinned brick, and none short of space.
+   * needs enough replicas, including the volume's pinned brick, and none short of space. A large
+   * chunk is not compacted, so it must not get more copies than the volume wants either.
    */
-  #mayInline(): boolean {
+  #mayInline(isSmall: boolean): boolean {
     const { attached } = this.#command;
     const state = attached.state();
     const view = state.shards[shardOf(attached.record, this.piece.grain)]!;
     const replicas = replicasOf(view);
+    if (!isSmall && replicas.length > attached.record.copies) return false;
     const pin = openPin(state, attached.record);
     if (pin !== null && !replicas.includes(pin)) return false;
     if (!replicas.every((brick) => mayTake(brickOf(state, brick), "inline"))) return false;
@@ -290,12 +303,16 @@ export class PieceWrite {
     this.#mapOperation = new MapOperation(this.piece, chunk, (outcome) => this.#settled(outcome));
     this.#mapSinceMs = attached.stats.stages.since(stage.writeMap);
     assert(this.#command.holdsRange(), "a piece outlives its command");
+    if (chunk?.inline)
+      this.#round = attached.rounds.join(attached.state().shards[this.#link.shard]!);
     this.#link.submit(this.#mapOperation);
   }
 
   #settled(outcome: MapOutcome): void {
     const command = this.#command;
     const { attached } = command;
+    if (this.#round !== null) attached.rounds.leave(this.#round);
+    this.#round = null;
     if (outcome.code === "stale") {
       stalePieces.add(this.piece);
       command.pieceStale(this);

@@ -44,6 +44,7 @@ import {
   type RestoreCommand,
   VolumeRestore,
 } from "../restore/volume-restore.ts";
+import { WriteRounds } from "../rounds/write-rounds.ts";
 import { SlowCommands } from "../slow-commands.ts";
 import {
   type SnapshotChoice,
@@ -92,6 +93,10 @@ export interface VolumesDeps {
   mirrorGateOf?(uuid: string): MirrorGate | null;
   /** See `GatewayDeps.lateReplicas`. */
   lateReplicas?(shard: number): readonly BrickNumber[];
+  /** See `RoundsDeps.slowFlushMs`. */
+  slowFlushMs?(): number;
+  /** See `WriteRounds.noteForeignWrite`. */
+  onForeignWrite?(action: () => void): void;
   readonly options?: Partial<VolumeOptions>;
   readonly hooks?: VolumeHooks;
   readonly stages?: StageTimes;
@@ -373,8 +378,10 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       state: () => deps.state(),
     };
     const chunks = new ChunkCache(this.#options.chunkCacheBytes);
-    const { keys = noKeys, backups = noBackups } = deps;
+    const { keys = noKeys, backups = noBackups, slowFlushMs = () => 0 } = deps;
     const submit = (command: RestoreCommand) => void deps.submit(command);
+    const rounds = new WriteRounds({ ...context, clock: deps.platform.clock, slowFlushMs });
+    deps.onForeignWrite?.(() => rounds.noteForeignWrite());
     const gatewayDeps: GatewayDeps = {
       context,
       chunks,
@@ -385,6 +392,7 @@ export class Volumes implements VolumeDirectory, VolumeHandleDeps {
       projectThrottles: this.#projectThrottles,
       slow: this.#slow,
       lateReplicas: (shard) => deps.lateReplicas?.(shard) ?? [],
+      rounds,
       leaseValid: () => deps.leaseValid(),
       cipherOf: (volume) => keys.cipherOf(volume),
       fenced: (epoch) => this.attachments.onFenced(epoch),

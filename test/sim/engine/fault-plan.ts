@@ -7,6 +7,7 @@ import type { SimCluster } from "../sim-cluster.ts";
 import type { Convergence } from "./convergence.ts";
 import { type FaultDials, never } from "./fault-dials.ts";
 import { Partitions } from "./partitions.ts";
+import { isBursting } from "./run-traits.ts";
 
 type Calm = Pick<Convergence, "calm" | "healed">;
 
@@ -80,9 +81,10 @@ export class FaultInjector {
     this.#setLinks({ lossChance, duplicateChance, reorderChance });
     if (dials.driftShare > 0) this.#driftClocks();
     // On every other brick, most look-ups wait for the disk. The rest have slow flushes.
+    const coldParity = isBursting(this.#cluster.options.seed) ? 0 : 1;
     for (const brick of this.#cluster.bricks) {
       const disk = this.#cluster.world.machine(brick).disk.dials;
-      if (brick % 2 === 1) disk.kvColdChance = 0.75;
+      if (brick % 2 === coldParity) disk.kvColdChance = 0.75;
       else disk.syncMs = [1, 2];
     }
     this.#again(dials.crashEveryMs, () => this.#crashOne());

@@ -52,3 +52,24 @@ export function pinOf({ seed, bricks }: { seed: number; bricks: number }): Brick
   const prng = new Prng(seed + 0.8125 * 2 ** 32);
   return prng.chance(pinShare) ? prng.between(1, bricks) : null;
 }
+
+/** Share of runs in which the usual gateway has slow flushes, and hosts write in bursts. */
+const burstingShare = 0.4;
+const burstMs = 80;
+
+export function isBursting(seed: number): boolean {
+  return new Prng(seed + 0.40625 * 2 ** 32).chance(burstingShare);
+}
+
+/** The pause before a client's next operation. All clients have their bursts at the same times. */
+export function nextPauseMs(
+  { seed, pauseMsMax }: { seed: number; pauseMsMax: number },
+  prng: Prng,
+  nowMs: number,
+): number {
+  const share = prng.unit();
+  if (!isBursting(seed)) return share * pauseMsMax;
+  const periodMs = burstMs + 2 * pauseMsMax;
+  const intoMs = nowMs % periodMs;
+  return intoMs < burstMs ? share / 2 : Math.min(share * pauseMsMax, periodMs - intoMs + share);
+}

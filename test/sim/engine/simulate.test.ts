@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { CommitPace } from "../../../brick/log/commit-pace.ts";
+import { CarriedChunks } from "../../../brick/store/slots/carried-chunks.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { type DialGroup, dialGroups } from "./fault-dials.ts";
+import { isBursting } from "./run-traits.ts";
 import { simulate } from "./simulate.ts";
 
 for (const dials of sized<(readonly DialGroup[])[]>({
@@ -23,3 +26,14 @@ for (const dials of sized<(readonly DialGroup[])[]>({
     assert.notEqual((await simulate({ ...options, seed: 5 })).hash, first.hash);
   });
 }
+
+test("a run with bursts reaches rounds, and large chunks in map entries", async (t) => {
+  const reached = [
+    t.mock.method(CommitPace.prototype, "endRound").mock,
+    t.mock.method(CarriedChunks.prototype, "add").mock,
+  ];
+  const seed = Array.from({ length: 100 }, (_, at) => at + 1).find(isBursting)!;
+  const options = { seed, bricks: 3, hours: 0.002, clients: 4, pauseMsMax: 400 };
+  assert.equal((await simulate({ ...options, dials: ["clock"] })).violation, null);
+  for (const mock of reached) assert.ok(mock.callCount() > 0);
+});

@@ -37,6 +37,7 @@ import {
   isCompacting,
   isEncrypted,
   isNarrow,
+  nextPauseMs,
   pinOf,
   rewriteOptions,
   takesSnapshots,
@@ -476,7 +477,7 @@ class Run {
   /** Starts the client's next operation at some portal, one at a time. */
   #next(client: Client, prng: Prng): void {
     const { world, nodes } = this.#cluster;
-    world.after(prng.unit() * this.#options.pauseMsMax, () => {
+    world.after(nextPauseMs(this.#options, prng, world.clock.nowMs), () => {
       if (!this.#working || this.#violation !== null) return;
       const running = [...nodes.keys()];
       // Usually use the same portal, as an initiator does, and sometimes a random one.

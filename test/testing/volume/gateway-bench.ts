@@ -16,6 +16,7 @@ import { Gateway } from "../../../brick/volume/gateway/gateway.ts";
 import { ReadAheadBudget } from "../../../brick/volume/gateway/read-ahead-budget.ts";
 import { ProjectThrottles } from "../../../brick/volume/limits/project-throttles.ts";
 import { type VolumeOptions, volumeOptionsDefault } from "../../../brick/volume/options.ts";
+import { WriteRounds } from "../../../brick/volume/rounds/write-rounds.ts";
 import { SlowCommands } from "../../../brick/volume/slow-commands.ts";
 import { VolumeStats } from "../../../brick/volume/stats.ts";
 import type { VolumeRead } from "../../../brick/volume/volume.ts";
@@ -72,6 +73,7 @@ export function makeBench(
     projectThrottles: new ProjectThrottles(platform.clock, self),
     slow: new SlowCommands(platform),
     lateReplicas: () => [],
+    rounds: new WriteRounds({ ...context, clock: platform.clock, slowFlushMs: () => 0 }),
     leaseValid: () => lease.valid,
     cipherOf,
     fenced: (fencedEpoch) => fencedEpochs.push(fencedEpoch),
