@@ -159,6 +159,20 @@ const binaryExamples: BinaryExamples = {
     ),
     reply: [[["failed", "present", "copied", "later"]]],
   },
+  chunkPassedPuts: {
+    request: [null, { brick: 11, request: 41, boot: 42 }].map((writer) => [
+      { writer, hops: [{ brick: 12, request: 43 }] },
+      [{ key, owner, origin, data: [sector], lengthBytes: 512, purpose: "new" }],
+      gcEpoch,
+    ]),
+    reply: [[Object.values(putStatus)]],
+  },
+  mapRound: {
+    request: each([
+      { isLast: false, bricks: [11, 12] },
+      { isLast: true, bricks: [] },
+    ]),
+  },
   chunkMake: {
     request: [
       [

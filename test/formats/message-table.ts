@@ -6,6 +6,7 @@ import {
 } from "../../brick/chunk/chunk-messages.ts";
 import { chunkHealMessage } from "../../brick/chunk/heal-messages.ts";
 import { chunkMarkMessage, chunkReleaseMessage } from "../../brick/chunk/mark-messages.ts";
+import { chunkPassedPutsMessage } from "../../brick/chunk/passed-puts-messages.ts";
 import { chunkPutsMessage } from "../../brick/chunk/puts-messages.ts";
 import { chunkSlicesMessage } from "../../brick/chunk/slice-messages.ts";
 import { keyGetMessage, keyGoneMessage, keyPutMessage } from "../../brick/crypt/key-messages.ts";
@@ -18,6 +19,7 @@ import {
   mapWriteMessage,
 } from "../../brick/map/messages/map-messages.ts";
 import { mapChangesMessage, mapPastMessage } from "../../brick/map/messages/past-messages.ts";
+import { mapRoundMessage } from "../../brick/map/messages/round-messages.ts";
 import { mapFetchMessage } from "../../brick/map/replica/recovery.ts";
 import { mapReplicaMessage } from "../../brick/map/replica/replica-messages.ts";
 import type { MessageRow } from "../../brick/rpc/message.ts";
@@ -93,6 +95,7 @@ export const brickMessages = {
   mapFetch: mapFetchMessage,
   mapGroup: mapGroupMessage,
   mapForget: mapForgetMessage,
+  mapRound: mapRoundMessage,
   mapPast: mapPastMessage,
   mapChanges: mapChangesMessage,
   auditOffer: auditOfferMessage,
@@ -100,6 +103,7 @@ export const brickMessages = {
   chunkPut: chunkPutMessage,
   chunkGet: chunkGetMessage,
   chunkHas: chunkHasMessage,
+  chunkPassedPuts: chunkPassedPutsMessage,
   chunkCopy: chunkCopyMessage,
   chunkMake: chunkMakeMessage,
   chunkMark: chunkMarkMessage,
