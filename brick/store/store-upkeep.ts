@@ -86,12 +86,14 @@ export class StoreUpkeep {
     this.#deps.segments.table.slots.closeEmpty(keptCount);
   }
 
-  /** Whether a checkpoint and `recycle` would free a segment. */
-  hasEmptySegment(): boolean {
-    for (const { state, liveBytes } of this.#deps.segments.table.byNumber.values()) {
-      if (state === "closed" && liveBytes === 0) return true;
+  /** The segments that a checkpoint and `recycle` would free. */
+  emptyBytes(): number {
+    const { byNumber, segmentBytes } = this.#deps.segments.table;
+    let bytes = 0;
+    for (const { state, liveBytes } of byNumber.values()) {
+      if (state === "closed" && liveBytes === 0) bytes += segmentBytes;
     }
-    return false;
+    return bytes;
   }
 
   /** Frees some segments without live data, and returns their count. Repeat it until that is 0. */

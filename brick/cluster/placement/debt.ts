@@ -12,8 +12,6 @@ import { isLasting } from "./placement.ts";
  */
 
 const capacityShareMax = 1 / 8;
-/** A replica is kept emptier than other bricks by this share of its debt, for its small writes. */
-const keptDebtShare = 0.7;
 
 /** The cluster's debt as of one cluster state. Sizes are in bytes, over all copies. */
 export class ClusterDebt {
@@ -28,6 +26,7 @@ export class ClusterDebt {
    */
   readonly #shares = new Map<BrickNumber, Map<BrickRecord, number>>();
   readonly #budgetBytes: number;
+  readonly #keptDebtShare: number;
 
   constructor(state: ClusterState, self: BrickNumber) {
     this.#self = self;
@@ -57,6 +56,8 @@ export class ClusterDebt {
     const spareBytes = copies * fitBytes + this.#sum(reportedDebt);
     const capacityBytes = this.#sum((brick) => brick.capacityBytes);
     this.#budgetBytes = Math.min(capacityShareMax * capacityBytes, spareBytes / 2);
+    const slackBytes = this.#sum((brick) => slacks.get(brick.number) ?? 0);
+    this.#keptDebtShare = Math.min(1, slackBytes / Math.max(1, 2 * this.#sum(reportedDebt)));
   }
 
   /**
@@ -85,9 +86,13 @@ export class ClusterDebt {
     return debtBytes / Math.max(1, dataBytes);
   }
 
-  /** The share of the brick's capacity that is left for compacted chunks. */
+  /**
+   * The share of the brick's capacity that is left for compacted chunks. A replica's log needs as
+   * much again as its small writes take, or the cleaner has to copy them. But only half of all
+   * slack is kept for that: other bricks would fill up, and then throttle compaction.
+   */
   freeShareOf(brick: BrickRecord): number {
-    const keptBytes = keptDebtShare * this.#debtOn(brick, reportedDebt);
+    const keptBytes = this.#keptDebtShare * this.#debtOn(brick, reportedDebt);
     return (slackBytesOf(brick) - keptBytes) / Math.max(1, brick.capacityBytes);
   }
 

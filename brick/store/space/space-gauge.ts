@@ -26,8 +26,16 @@ const roundsToLast = 2;
 const cleaningMs = 1000;
 /** Space is low below this many free segments: the brick could fill before others learn of it. */
 const shortSegments = 8;
+/**
+ * A brick that touches the cleaner's band is short of space, and its small writes then take two
+ * flushes. So slots and the cleaner keep so many segments away from the band.
+ */
+const tightSegments = 2;
+const goalSegments = 4;
 /** A brick still reports low space for this long after it has recovered. */
 const shortForMs = 10_000;
+/** The cleaner catches up within moments, unlike a sweep. */
+const shortOfLogForMs = 1000;
 /** To avoid flapping, a full brick stays full until this share of a reserve step is free. */
 const spaceAgainSteps = 1 / 4;
 const spaceAgainBytesMax = 1 * GiB;
@@ -139,8 +147,19 @@ export class SpaceGauge {
 
   /** Whether the log can give a segment to slots, and keep the space that the cleaner needs. */
   maySpareSegment(): boolean {
-    const { isDiskFull, table } = this.#deps.segments;
-    return !isDiskFull && this.reachableBytes() >= this.cleaningBandBytes() + table.segmentBytes;
+    return !this.#deps.segments.isDiskFull && !this.isLogTight();
+  }
+
+  /** Whether writes would soon wait for the segment cleaner, if it freed nothing. */
+  isLogTight(): boolean {
+    const marginBytes = tightSegments * this.#deps.segments.table.segmentBytes;
+    return this.reachableBytes() < this.cleaningBandBytes() + marginBytes;
+  }
+
+  /** The space that the segment cleaner keeps free, or ready for the next checkpoint. */
+  cleaningGoalBytes(): number {
+    const bandBytes = this.cleaningBandBytes();
+    return bandBytes + Math.max(bandBytes, goalSegments * this.#deps.segments.table.segmentBytes);
   }
 
   /** Writes are throttled to the segment cleaner's pace when the log has less space than this. */
@@ -176,8 +195,10 @@ export class SpaceGauge {
     const shortBytes = shortSegments * this.#deps.segments.table.segmentBytes;
     const isUsedUp = this.headroomBytes() < Math.max(shortBytes, this.garbage().deadBytes);
     const nowMs = this.#deps.clock.nowMs();
-    const isShort = isUsedUp || this.unwrittenBytes() < this.cleaningBandBytes();
-    if (isShort) this.#shortUntilMs = nowMs + shortForMs;
+    if (isUsedUp) this.#shortUntilMs = nowMs + shortForMs;
+    else if (this.unwrittenBytes() < this.cleaningBandBytes()) {
+      this.#shortUntilMs = Math.max(this.#shortUntilMs, nowMs + shortOfLogForMs);
+    }
     return nowMs < this.#shortUntilMs;
   }
 

@@ -6,13 +6,14 @@ import type { LogNeed } from "../../store/store-upkeep.ts";
 import type { GcOptions } from "./gc-options.ts";
 
 const stepBytes = 1 * MiB;
+/** A step waits for a host's commit. So the further the log is from its goal, the more it reads. */
+const stepBytesMax = 4 * MiB;
+const stepBytesPerDeficit = 16 * MiB;
 /** The pause while there is nothing to clean, and while writes may soon change that. */
 const idleMs = 500;
 const alertMs = 50;
 /** A brick is at rest once it has stored no chunk for this long. */
 const restMs = 2000;
-/** The log is short below this multiple of the space at which writes begin to wait. */
-const shortBands = 2;
 /** The highest live share of a segment that is cleaned. */
 const liveShareMax = { none: 0.25, short: 0.9, awaited: 0.995 } satisfies Record<LogNeed, number>;
 
@@ -44,30 +45,41 @@ export class Cleaning {
     const { gauge, upkeep } = store;
     const need = this.#need();
     const isAtRest = this.#isAtRest();
-    const isNear = gauge.reachableBytes() < 2 * shortBands * gauge.cleaningBandBytes();
+    const isNear = gauge.reachableBytes() < 2 * gauge.cleaningGoalBytes();
     const pauseMs = isNear && !isAtRest ? alertMs : idleMs;
     if (need !== "awaited") gauge.mayClean = true;
     if (!upkeep.isCleaning) {
       // A sweep may drop the chunks that the cleaner would copy.
       const isWanted = need !== "none" || (isAtRest && !this.#deps.isSweeping());
-      if (isWanted) await this.#freeWithoutCopying(need, isAtRest);
+      if (isWanted || gauge.isLogTight()) await this.#freeWithoutCopying(need, isAtRest);
       if ((await upkeep.recycle()) > 0 || worker.isStopped) return 0;
       if (!isWanted) return pauseMs;
     }
-    const step = await upkeep.cleanStep(stepBytes, liveShareMax[need], need);
+    const step = await upkeep.cleanStep(this.#stepBytes(), liveShareMax[need], need);
     gauge.mayClean = need !== "awaited" || !step.isIdle;
     if (step.isIdle) return pauseMs;
     worker.noteProgress();
-    if (need === "awaited") return 0;
-    const { cleaningBytesPerSecond: atRest, cleaningUrgentBytesPerSecond: short } = options;
-    return Math.max(options.pauseMs, (step.readBytes / (need === "none" ? atRest : short)) * 1000);
+    if (need !== "none") return 0;
+    return Math.max(options.pauseMs, (step.readBytes / options.cleaningBytesPerSecond) * 1000);
   }
 
   #need(): LogNeed {
     const { gauge } = this.#deps.store;
-    const bandBytes = gauge.cleaningBandBytes();
-    if (gauge.unwrittenBytes() < bandBytes) return "awaited";
-    return gauge.reachableBytes() < shortBands * bandBytes ? "short" : "none";
+    if (gauge.unwrittenBytes() < gauge.cleaningBandBytes()) return "awaited";
+    return this.#deficit() > 0 ? "short" : "none";
+  }
+
+  /** 0 at the cleaner's goal, and 1 where writes begin to wait. */
+  #deficit(): number {
+    const { gauge, upkeep } = this.#deps.store;
+    const goalBytes = gauge.cleaningGoalBytes();
+    const lackingBytes = goalBytes - gauge.reachableBytes() - upkeep.emptyBytes();
+    return lackingBytes / (goalBytes - gauge.cleaningBandBytes());
+  }
+
+  #stepBytes(): number {
+    const steps = Math.ceil((this.#deficit() * stepBytesPerDeficit) / stepBytes);
+    return Math.min(stepBytesMax, Math.max(1, steps) * stepBytes);
   }
 
   #isAtRest(): boolean {
@@ -77,14 +89,18 @@ export class Cleaning {
     return atMs - this.#written.atMs >= restMs;
   }
 
-  /** Dead segments and dropped slots need only a checkpoint. */
+  /**
+   * Dead segments and dropped slots need only a checkpoint. That takes several flushes, so a brick
+   * that is written waits for the next one while the log has space.
+   */
   async #freeWithoutCopying(need: LogNeed, isAtRest: boolean): Promise<void> {
     const { store } = this.#deps;
     const { upkeep, gauge, counters } = store;
     const wantsSlots = (isAtRest || !gauge.mayClean) && upkeep.hasDroppedSlots();
     // The segment of the log's last batch stays, so a second checkpoint would be in vain.
     const done = `${counters.flushes} ${gauge.storedBytes()}`;
-    if (done !== this.#checkpointed && (wantsSlots || upkeep.hasEmptySegment())) {
+    const wantsSegments = (isAtRest || gauge.isLogTight()) && upkeep.emptyBytes() > 0;
+    if (done !== this.#checkpointed && (wantsSlots || wantsSegments)) {
       this.#checkpointed = done;
       store.checkpoint();
       await store.checkpointed();

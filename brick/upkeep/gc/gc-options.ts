@@ -6,10 +6,8 @@ export interface GcOptions {
   readonly garbageShare: number;
   /** A brick requests GC for any amount of garbage this long after its last request. */
   readonly idleMs: number;
-  /** The segment cleaner's read rate limit on a brick at rest. */
+  /** The segment cleaner's read rate limit on a brick at rest. It has none if the log is short. */
   readonly cleaningBytesPerSecond: number;
-  /** The cleaner's rate limit when the log is short. It has none while writes wait. */
-  readonly cleaningUrgentBytesPerSecond: number;
   /** Map records per step of marking, and index entries per step of sweeping. */
   readonly markPageRecords: number;
   readonly sweepStepChunks: number;
@@ -20,7 +18,6 @@ export const gcOptionsDefault: GcOptions = {
   garbageShare: 1 / 64,
   idleMs: 3_600_000,
   cleaningBytesPerSecond: 32 * MiB,
-  cleaningUrgentBytesPerSecond: 256 * MiB,
   markPageRecords: pageRecordsDefault,
   sweepStepChunks: 1000,
   pauseMs: 2,

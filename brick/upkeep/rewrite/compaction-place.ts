@@ -21,7 +21,7 @@ import { type CompactionPlan, hasSlack } from "./compaction-plan.ts";
  */
 const holderLeadMin = 1 / 64;
 const holderLeadMax = 1 / 8;
-const gatewayLead = 1 / 32;
+const gatewayLead = 1 / 64;
 
 export interface Placing {
   readonly state: ClusterState;

@@ -11,7 +11,7 @@ function pauseAfter(pause: RoundsPause, roundsMs: readonly number[]): number {
 test("stalls do not pause rounds, but rounds that stay long do, ever longer", () => {
   const pause = new RoundsPause();
   assert.ok(pauseAfter(pause, [2, 50, 2, 9, 9, 2, 2]) < 0);
-  const long = [4, 4, 4, 4];
+  const long = [5, 5, 5, 5];
   const pausesMs = Array.from({ length: 6 }, () => pauseAfter(pause, long));
   assert.deepEqual(pausesMs, [4, 16, 64, 256, 512, 512]);
   assert.equal(pauseAfter(pause, [...new Array<number>(40).fill(2), ...long]), 4);

@@ -1,5 +1,5 @@
-/** Without rounds a write takes at least two flush times, so a longer round gains little. */
-const longRoundFlushes = 2;
+/** Without rounds a write takes two flush times, and three on a used disk. Longer rounds lose. */
+const longRoundFlushes = 4;
 /** Rounds pause when the long ones outnumber the others by so many. A stall makes only a few. */
 const longRoundsMax = 4;
 /** A pause lasts so many flush times. It grows each time, and good rounds shrink it. */

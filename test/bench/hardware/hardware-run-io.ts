@@ -57,6 +57,7 @@ export async function runOnHardware(run: HardwareRun): Promise<void> {
       ? startCeph(machines, plan)
       : startEnd(machines, plan, run.program));
     await runJob(system.clients, { ...fillJob, isUnique: true });
+    await system.adapt?.();
     if (scenario.isUsed) await runJob(system.clients, overwriteJob);
     const near = await system.nearClients?.();
     await machines.settle();

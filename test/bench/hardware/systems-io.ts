@@ -1,7 +1,9 @@
 import { closeSync, openSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { dropCache } from "../../../brick/platform/linux/c-library-io.ts";
 import { GiB } from "../../../brick/sizes.ts";
+import { defaultTiming } from "../../../control/membership/membership.ts";
 import { RealCluster } from "../../harness/real-cluster-io.ts";
 import { Ceph } from "../targets/ceph.ts";
 import { volumeName, volumeNames } from "../targets/cluster-target.ts";
@@ -36,6 +38,8 @@ export interface System {
   readonly clients: readonly Client[];
   /** Ceph's clients, set to read from the nearest copy. Call it after the volumes are written. */
   nearClients?(): Promise<Client[]>;
+  /** Waits until the system has adapted to its clients, as it has long before a disk is used. */
+  adapt?(): Promise<void>;
   readonly pids: readonly number[];
   /** The metrics of each brick, as text. */
   scrape(): Promise<string[]>;
@@ -77,6 +81,8 @@ export async function startEnd(
       prefix: network.command(machine),
       urls: [cluster.url(bricks.includes(machine) ? machine : 1, volumeName(volume))],
     })),
+    // The replicas of several volumes are spread only once their gateways are stable.
+    ...(clients.length > 1 && { adapt: () => sleep(1.2 * defaultTiming.stableAfterMs) }),
     pids: bricks.map((number) => cluster.pid(number)),
     scrape: () => Promise.all(bricks.map((number) => cluster.metricsText(number))),
   };

@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { totalBytes } from "../../../brick/memory/parts.ts";
+import { Prng } from "../../../brick/platform/prng.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { chunkMakeMessage } from "../../../brick/upkeep/rewrite/recipe-messages.ts";
+import type { Volume } from "../../../brick/volume/volume.ts";
 import { messageType } from "../../formats/message-table.ts";
+import type { KnownDisk } from "../engine/known-disk.ts";
 import { badCopies } from "../engine/listed-copies.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { protect } from "../testing/codes.ts";
@@ -116,28 +119,45 @@ test("idle compaction brings a copy to the machine of a volume's new gateway", a
   assert.ok(holdersOf(cluster).every((holders) => holders.includes(gateway)));
 });
 
-test("a volume keeps its copy at the gateway while it is overwritten on full bricks", async () => {
+test("volumes keep their copies at their gateways while they are overwritten on full bricks", async () => {
   const { cluster, host } = await startSmall({ bricks: 3 });
-  const others = [2, 3].map((brick) => [brick, `other${brick}`] as const);
-  for (const [brick, name] of others) {
-    const disk = await cluster.volume(name, { sizeBytes: 64 * MiB });
-    const volume = await disk.open(brick);
-    for (let at = 0; at < 20; at += 1) {
-      const data = cluster.world.prng.fill(Buffer.alloc(MiB));
-      assert.ok((await host.complete(volume.write(at * MiB, [data]))).ok);
-    }
+  const sizeBytes = 20 * MiB;
+  const prng = new Prng(1);
+  const disks: { brick: BrickNumber; disk: KnownDisk; volume: Volume }[] = [];
+  for (const brick of cluster.bricks) {
+    const disk = await cluster.volume(`guest${brick}`, { sizeBytes });
+    disks.push({ brick, disk, volume: await disk.open(brick) });
   }
-  await host.append((20 * MiB) / (4 * KiB));
-  await host.overwrite(3 * host.filledCount);
-  assert.ok(
-    count(cluster, "grains") > host.filledCount / 16,
-    "each grain was compacted, on average",
+  const writeTo = async ({ disk, volume }: (typeof disks)[0], at: number, lengthBytes: number) => {
+    const data = prng.fill(Buffer.alloc(lengthBytes));
+    assert.ok((await volume.write(at, [Buffer.from(data)])).ok);
+    disk.remember(at, data);
+  };
+  for (let at = 0; at < sizeBytes; at += MiB) {
+    await host.complete(Promise.all(disks.map((it) => writeTo(it, at, MiB))));
+  }
+  // Each of a volume's four writers has a quarter of it.
+  const partBytes = sizeBytes / 4;
+  const blockCount = partBytes / (8 * KiB);
+  const overwrite = async (guest: (typeof disks)[0], part: number) => {
+    for (let left = 2 * blockCount; left > 0; left -= 1) {
+      await writeTo(guest, part * partBytes + prng.below(blockCount) * 8 * KiB, 8 * KiB);
+    }
+  };
+  await host.complete(
+    Promise.all(disks.flatMap((it) => [0, 1, 2, 3].map((n) => overwrite(it, n)))),
   );
-  const { branch } = extentsOf(cluster).find(({ chunkSectors }) => chunkSectors < 128)!;
-  const own = mainChunks(cluster).filter((it) => it.branch === branch && it.chunkSectors === 128);
-  const local = own.filter(({ holders }) => holders.includes(1));
-  assert.ok(local.length >= 0.95 * own.length, `${local.length} of ${own.length}`);
-  await host.verify();
+  assert.ok(count(cluster, "grains") > (3 * 3 * sizeBytes) / grainBytes, "thrice each, on average");
+  for (const { brick, disk } of disks) {
+    const own = extentsOf(cluster).filter(({ branch }) => branch === disk.record.branch);
+    const localSectors = own.reduce(
+      (sum, it) => sum + +it.holders.includes(brick) * it.sectorCount,
+      0,
+    );
+    const share = (localSectors * 512) / sizeBytes;
+    assert.ok(share >= 0.9, `brick ${brick} has ${share} of its volume`);
+    await disk.verifyRange(0, sizeBytes);
+  }
 });
 
 test("the copies of a rewrite that never gets its others are released at once", async () => {
