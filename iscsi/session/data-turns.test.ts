@@ -4,11 +4,12 @@ import { MiB } from "../../brick/sizes.ts";
 import { checkIdle } from "../connection.ts";
 import { attach, settled, write10 } from "../testing/initiator.ts";
 import { solicitStallMs } from "../wire/limits.ts";
-import { dataOut, readyToTransfer, taskManagementRequest } from "../wire/pdu.ts";
+import { dataOut, noTag, readyToTransfer, taskManagementRequest } from "../wire/pdu.ts";
 
 /** Five writes of 1 MiB, whose data have not been sent. */
 async function fiveWrites() {
-  const { initiator, portalGroup } = await attach([["MaxBurstLength", `${MiB}`]], 8 * MiB);
+  const keys = Object.entries({ MaxBurstLength: `${MiB}`, InitialR2T: "No" });
+  const { initiator, portalGroup } = await attach(keys, 8 * MiB);
   const tags = [0, 1, 2, 3, 4].map((at) =>
     initiator.command(write10(at * 2048, 2048), { write: true, expectedLength: MiB }),
   );
@@ -34,7 +35,13 @@ async function fiveWrites() {
     portalGroup.clock.advance(ms);
     checkIdle(initiator.connection, portalGroup.clock.nowMs());
   };
-  return { initiator, tags, asked, send, idleFor };
+  const abort = (at: number) => {
+    const abortTask = { function: 1, referencedTaskTag: tags[at]!, immediate: true };
+    const numbers = { initiatorTaskTag: 900, cmdSn: initiator.cmdSn };
+    initiator.send(taskManagementRequest, { ...abortTask, ...numbers });
+    return settled();
+  };
+  return { initiator, asked, send, idleFor, abort };
 }
 
 test("the oldest writes are asked for their data first, and the next as those arrive", async () => {
@@ -55,13 +62,16 @@ test("a write that brings its data along does not wait for a turn", async () => 
 });
 
 test("an aborted write passes its turn on", async () => {
-  const { initiator, tags, asked } = await fiveWrites();
+  const { asked, abort } = await fiveWrites();
   asked();
-  const abortTask = { function: 1, referencedTaskTag: tags[0]!, immediate: true };
-  const numbers = { initiatorTaskTag: 900, cmdSn: initiator.cmdSn };
-  initiator.send(taskManagementRequest, { ...abortTask, ...numbers });
-  await settled();
+  await abort(0);
   assert.deepEqual(asked(), [2]);
+});
+
+test("a write that is aborted before its turn is not kept until then", async () => {
+  const { initiator, abort } = await fiveWrites();
+  await abort(4);
+  assert.equal(initiator.connection.session!.soliciting.size, 4);
 });
 
 test("a write that fails passes its turn on", async () => {
@@ -82,4 +92,17 @@ test("writes whose data do not come hold up the others only for a while", async 
     send(at);
     assert.equal((await initiator.outcome()).status, 0);
   }
+});
+
+test("the unsolicited data of other writes do not hide such a stall", async () => {
+  const { initiator, asked, idleFor } = await fiveWrites();
+  asked();
+  idleFor(solicitStallMs - 1);
+  const small = { write: true, expectedLength: 512, final: false };
+  const initiatorTaskTag = initiator.command(write10(12_000, 1), small);
+  const fields = { initiatorTaskTag, targetTransferTag: noTag, final: true };
+  initiator.send(dataOut, fields, Buffer.alloc(512, 1));
+  assert.equal((await initiator.outcome()).status, 0);
+  idleFor(1);
+  assert.deepEqual(asked(), [2, 3, 4]);
 });

@@ -203,7 +203,7 @@ export function receiveDataOut(session: Session, pdu: Pdu, isDamaged = false): v
   if (task === undefined || task.state === "running" || task.state === "deferred") return;
   if (isDamaged) task.damaged = true;
   task.failure ??= acceptDataOut(task, pdu);
-  session.dataOutMs = session.portalGroup.clock.nowMs();
+  if (session.soliciting.has(task)) session.dataOutMs = session.portalGroup.clock.nowMs();
   if (task.state === "receiving") advanceTask(task);
   passTurns(session);
 }
@@ -361,6 +361,7 @@ export function removeTask(task: ScsiTask): void {
   task.state = "ended";
   session.tasks.delete(task.tag);
   session.paused.delete(task);
+  session.soliciting.delete(task);
   if (task.immediate) session.immediateTasks -= 1;
   // Free the command window slot. That of an out-of-order command is freed when its CmdSN is due.
   else if (!wasHeld) session.maxCmdSn = serialAdd(session.maxCmdSn, 1);

@@ -174,7 +174,7 @@ export interface Session {
   readonly waiting: ScsiTask[];
   /** Writes that take turns to be asked for their data, oldest first (data-turns.ts). */
   readonly soliciting: Set<ScsiTask>;
-  /** When Data-Out last arrived, or `soliciting` ceased to be empty. */
+  /** When Data-Out last arrived for a task of `soliciting`, or that ceased to be empty. */
   dataOutMs: number;
   /** Tasks that have their data and may not run yet, in order, with the time since when. */
   readonly paused: Map<ScsiTask, number>;
