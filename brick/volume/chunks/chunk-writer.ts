@@ -89,7 +89,6 @@ export class ChunkWriter {
       done,
     );
     storing.runKey = runKeyOf(chunk, this.#active.at(-1));
-    storing.send = chunk.send;
     storing.activeAt = this.#active.length;
     this.#active.push(storing);
     this.#window.enter(

@@ -76,7 +76,7 @@ export class Storing {
   readonly withLocalCopy: boolean;
   /** The key that places the chunk, if it is a part of a run; see `runKeyOf`. */
   runKey: Buffer | null = null;
-  send: ChunkToStore["send"];
+  readonly send: ChunkToStore["send"];
   readonly done: (outcome: StoreOutcome) => void;
   readonly stored: BrickNumber[] = [];
   /** Those of `stored` that did not have the chunk before. */
@@ -88,19 +88,20 @@ export class Storing {
   activeAt = -1;
 
   constructor(
-    { key, owner, origin, data, lengthBytes, memory, purpose = "new", preferred }: ChunkToStore,
+    chunk: ChunkToStore,
     { gcEpoch, withLocalCopy }: { gcEpoch: number; withLocalCopy: boolean },
     volume: () => Copies,
     done: (outcome: StoreOutcome) => void,
   ) {
-    this.key = key;
-    this.owner = owner;
-    this.origin = origin;
-    this.data = data;
-    this.lengthBytes = lengthBytes;
-    this.memory = memory;
-    this.purpose = purpose;
-    this.preferred = preferred;
+    this.key = chunk.key;
+    this.owner = chunk.owner;
+    this.origin = chunk.origin;
+    this.data = chunk.data;
+    this.lengthBytes = chunk.lengthBytes;
+    this.memory = chunk.memory;
+    this.purpose = chunk.purpose ?? "new";
+    this.preferred = chunk.preferred;
+    this.send = chunk.send;
     this.gcEpoch = gcEpoch;
     this.volume = volume;
     this.withLocalCopy = withLocalCopy;
