@@ -4,6 +4,7 @@ import {
   isReachable,
   keptVolumes,
 } from "../../../brick/cluster/cluster-state.ts";
+import { writingBricks } from "../../../brick/cluster/placement/redundancy.ts";
 import { type MemoryParts, memoryPartsDefault } from "../../../brick/memory/memory-budget.ts";
 import { DiskError, type Platform } from "../../../brick/platform/platform.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
@@ -210,7 +211,9 @@ export class SimBricks {
     const isCrowded = open.length >= copies && this.machines.count(open) < copies;
     const isUneven =
       open.length < copies && open.some((number) => state.bricks[number]!.rebalancing);
-    if (this.machines.count(up) < copies || isCrowded || isUneven) this.everShort = true;
+    // Writes go on without a brick whose file system is full, as if it were down.
+    const isShort = this.machines.count(writingBricks(state).all) < copies;
+    if (isShort || isCrowded || isUneven) this.everShort = true;
     this.machines.noteState(brick, state, this.world.clock.nowMs);
   }
 

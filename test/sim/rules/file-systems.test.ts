@@ -43,6 +43,17 @@ for (const role of roles) {
   });
 }
 
+test("the simulator expects repair after a write that leaves out a full file system", async () => {
+  const cluster = await SimCluster.start({ copies: 3 });
+  const makeSpace = limit(cluster.world.machine(3).disk, { quotaBytes: 0 });
+  await cluster.until(() => isOutOfSpace(cluster.state.bricks[3]));
+  await cluster.disk.write(0, grainBytes, { retry: true });
+  assert.equal(cluster.state.bricks[3]!.status, "up");
+  makeSpace();
+  await cluster.until(() => cluster.copiedBytes > 0);
+  assert.ok(cluster.everShort);
+});
+
 interface Way {
   readonly cause: string;
   readonly reservesNothing?: true;
