@@ -223,9 +223,8 @@ export async function refuseLostIndex(
     const file = await platform.disk.open(segmentPath(number));
     const reader = new SegmentReader(file, await file.sizeBytes());
     const first = await firstBatchIn(reader, identity, number);
-    const isRecycled =
-      first !== null &&
-      (first.epoch > 1 || (first.offsetBytes > 0 && isZero(await reader.read(0, batchAlignBytes))));
+    // A first page of zeros proves nothing: the disk may have lost that write.
+    const isRecycled = first !== null && first.epoch > 1;
     await file.close();
     if (isRecycled) throw new StoreOpenError({ code: "index_damaged", what: "missing" });
   }

@@ -438,6 +438,18 @@ test("damage in the middle of the log is reported; records before and after it a
   }
 });
 
+test("a store without a checkpoint opens after the disk has lost its first write", async () => {
+  const platform = new TracePlatform();
+  const store = await openStore(platform);
+  for (let seed = 0; seed < 2; seed += 1) await put(store, chunkOf(seed));
+  const image = imageOf(platform);
+  image.files.get("log/segment-00000001")!.fill(0, 0, 4096);
+  const reopened = await openStore(new TracePlatform(image));
+  assert.deepEqual([reopened.damaged, reopened.damage.length], [true, 1]);
+  const seen = [0, 1].map((seed) => reopened.chunks.has(chunkKey(chunkOf(seed))));
+  assert.deepEqual(seen, [false, true]);
+});
+
 test("a torn log tail is discarded, and reported across restarts until the flag is cleared", async () => {
   const platform = new TracePlatform();
   const store = await openStore(platform);

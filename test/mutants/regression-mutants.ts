@@ -123,4 +123,12 @@ export const regressionMutants: Mutant[] = [
     caughtBy: ["brick/upkeep/rewrite/code-walk.test.ts"],
     scenario: "data that become cold during a round wait for the next one",
   },
+  {
+    name: "regression: a lost first write counts as a recycled segment",
+    file: "brick/store/store-open.ts",
+    text: "first.epoch > 1",
+    instead: "(first.epoch > 1 || first.offsetBytes > 0)",
+    caughtBy: ["brick/store/store.test.ts"],
+    scenario: "a store without a checkpoint opens after the disk has lost its first write",
+  },
 ];

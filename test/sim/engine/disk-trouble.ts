@@ -235,12 +235,11 @@ export class DiskTrouble {
 
   /**
    * The disk acknowledges some of the next writes but loses or misdirects them. This happens only
-   * while the cluster is healthy, so that every write is on another disk too. It also requires an
-   * index: a log that has no index and lost its first page cannot be opened.
+   * while the cluster is healthy, so that every write is on another disk too.
    */
   async #loseWrites(prng: Prng, brick: BrickNumber): Promise<void> {
     const { cluster } = this.#scene;
-    this.#checkpoint(brick);
+    if (prng.chance(0.5)) this.#checkpoint(brick);
     const { disk } = cluster.world.machine(brick);
     let left = prng.between(1, strayWritesMax);
     const misdirected = prng.chance(0.5);
