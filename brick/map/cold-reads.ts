@@ -113,7 +113,9 @@ export class ColdReads {
       this.#waitingCount -= 1;
       this.#loadedCount += 1;
       done(result);
-      while (this.#after[0]?.loadedCount === this.#loadedCount) this.#after.shift()!.action();
+      while (this.#after.length > 0 && this.#after[0]!.loadedCount <= this.#loadedCount) {
+        this.#after.shift()!.action();
+      }
     };
     void this.#log.queries.read(query, (result) => {
       if (loadingChunk === null) finish(result);

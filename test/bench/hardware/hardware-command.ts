@@ -32,6 +32,7 @@ export function addHardware(bench: Command): void {
     .description("Measure on three modelled machines, with the links and disks that users own")
     .argument("[scenarios...]", `${Object.keys(scenarios).join(", ")}; none prints --results`)
     .option("--jobs <NAME,...>", `some of ${jobNames.join(", ")} (default: all)`)
+    .option("--first-only <NAME,...>", "jobs that run only on the first kind of --disks")
     .option("--seconds <N>", "time of each job (default: 10, but 60 where compaction runs)")
     .option("--rounds <N>", "run everything N times, on new clusters, and show medians", "1")
     .option("--disks <KIND,...>", `each in turn: ${Object.keys(diskTimings).join(", ")}`, "ssd")
@@ -109,6 +110,7 @@ function planOf(names: readonly string[], given: Given) {
     targets: targetsOf(given),
     rounds: count("rounds", 99),
     jobs: hardwareJobs.filter(({ name }) => jobs.includes(name)),
+    firstOnly: choose("--first-only", given.firstOnly?.split(",") ?? [], jobNames),
     seconds: parseOptional("--seconds", given.seconds, wholeNumberSchema(1, 9999)),
     usedBricks: {
       capacityBytes: parseOption("--capacity", given.capacity, capacitySchema),

@@ -30,6 +30,8 @@ export interface HardwareRun {
   readonly hardwares: readonly Hardware[];
   readonly usedBricks: UsedBricks;
   readonly jobs: readonly Job[];
+  /** The names of the jobs that run only on the first of `hardwares`. */
+  readonly firstOnly: readonly string[];
   readonly seconds: number | null;
   /** The `endisk` of a checkout, or null for Ceph. */
   readonly program: string | null;
@@ -67,7 +69,7 @@ export async function runOnHardware(run: HardwareRun): Promise<void> {
       const seconds = run.seconds ?? defaultSeconds(scenario, job);
       const ways = new Map([[run.names.target, system.clients]]);
       if (near !== undefined && readShareOf(job) > 0) ways.set(nearCeph, near);
-      for (const hardware of run.hardwares) {
+      for (const hardware of run.firstOnly.includes(job.name) ? [first] : run.hardwares) {
         machines.slowDown(hardware);
         await runJob(system.clients, job, Math.ceil(warmUpShare * seconds));
         for (const [target, clients] of ways) {
