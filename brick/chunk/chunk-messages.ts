@@ -95,21 +95,27 @@ export function decodeChunkPut(parts: readonly Buffer[]): ChunkPut | null {
   const data = cursor.take(lengthBytes);
   const purpose = putPurposes[body[66]!];
   const owner = readOwner(body, 72);
-  if (data === null || !cursor.isAtEnd || purpose === undefined || owner === null) return null;
+  const origin = readOrigin(body, 40);
+  if (data === null || !cursor.isAtEnd || purpose === undefined) return null;
+  if (owner === null || origin === null) return null;
   return {
     key: body.subarray(8, 40),
     owner,
-    origin: {
-      branch: readUint64(body, 40),
-      grain: readUint64(body, 48),
-      sequence: readUint64(body, 56),
-      firstSector: body.readUInt16BE(64),
-    },
+    origin,
     data,
     lengthBytes,
     purpose,
     gcEpoch: body.readUInt32BE(68),
   };
+}
+
+/** Null if a number is too large to be written to the log. */
+export function readOrigin(body: Buffer, at: number): ChunkOrigin | null {
+  const branch = readUint64(body, at);
+  const grain = readUint64(body, at + 8);
+  const sequence = readUint64(body, at + 16);
+  if (Math.max(branch, grain, sequence) > Number.MAX_SAFE_INTEGER) return null;
+  return { branch, grain, sequence, firstSector: body.readUInt16BE(at + 24) };
 }
 
 const putReplies = Object.values(putStatus).map((status) => Buffer.from([version, status, 0, 0]));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { messageBodyBytesMax } from "../rpc/frame.ts";
-import { putStatus } from "./chunk-messages.ts";
+import { decodeChunkPut, encodeChunkPut, putStatus } from "./chunk-messages.ts";
 import { chunkBytesMax, chunkKey, putPurposes } from "./key.ts";
 import {
   type ChunkToPut,
@@ -97,4 +97,18 @@ test("malformed chunkPuts requests and replies are refused", () => {
   assert.equal(decodeChunkPutsReply(reply.subarray(0, 8)), null);
   reply[6] = 5;
   assert.equal(decodeChunkPutsReply(reply), null);
+});
+
+test("a put whose origin no log record could hold is malformed, alone or in a batch", () => {
+  const chunk = chunkToPut(1, 512);
+  const kinds = [
+    { decode: decodeChunkPuts, parts: encodeChunkPuts([chunk], 1) },
+    { decode: decodeChunkPut, parts: encodeChunkPut(chunk.key, chunk.origin, chunk.data, 1) },
+  ];
+  for (const { decode, parts } of kinds) {
+    assert.notEqual(decode([Buffer.concat(parts)]), null);
+    for (const at of [40, 48, 56]) {
+      assert.equal(decode([Buffer.concat(parts).fill(0xff, at, at + 8)]), null);
+    }
+  }
 });

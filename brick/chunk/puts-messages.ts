@@ -1,10 +1,16 @@
 import { assert } from "../assert.ts";
 import { PartsCursor } from "../memory/parts.ts";
 import { pooledZeros } from "../memory/pooled-zeros.ts";
-import { readUint64, writeUint64 } from "../memory/uint64.ts";
+import { writeUint64 } from "../memory/uint64.ts";
 import { message } from "../rpc/message.ts";
 import { MiB } from "../sizes.ts";
-import { type ChunkPut, chunkTimeoutMs, type PutStatus, putStatus } from "./chunk-messages.ts";
+import {
+  type ChunkPut,
+  chunkTimeoutMs,
+  type PutStatus,
+  putStatus,
+  readOrigin,
+} from "./chunk-messages.ts";
 import { chunkBytesMax, chunkBytesMin, chunkKeyBytes, putPurposes } from "./key.ts";
 import { readOwner } from "./owner.ts";
 
@@ -68,16 +74,12 @@ export function decodeChunkPuts(parts: readonly Buffer[]): ChunkPut[] | null {
     const data = cursor.take(lengthBytes);
     const purpose = putPurposes[body[at + 58]!];
     const owner = readOwner(body, at + 64);
-    if (data === null || purpose === undefined || owner === null) return null;
+    const origin = readOrigin(body, at + 32);
+    if (data === null || purpose === undefined || owner === null || origin === null) return null;
     puts.push({
       key: body.subarray(at, at + chunkKeyBytes),
       owner,
-      origin: {
-        branch: readUint64(body, at + 32),
-        grain: readUint64(body, at + 40),
-        sequence: readUint64(body, at + 48),
-        firstSector: body.readUInt16BE(at + 56),
-      },
+      origin,
       data,
       lengthBytes,
       purpose,

@@ -2,7 +2,7 @@ import { inFile } from "./mutant.ts";
 
 /** Each mutant breaks one rule of the copies that holders pass on. */
 export const passedCopyMutants = [
-  ...inFile("test/sim/rules/passed-copies.test.ts", [
+  ...inFile("test/sim/volumes/passed-copies.test.ts", [
     {
       name: "passed-on copies: the last holder answers before its copy is durable",
       file: "brick/store/passed-puts.ts",

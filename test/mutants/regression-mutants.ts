@@ -20,7 +20,7 @@ export const regressionMutants: Mutant[] = [
   {
     name: "regression: a restarted brick is sent the replies to its old requests",
     file: "brick/rpc/calls.ts",
-    text: " || boot < (this.#boots.get(from) ?? 0)",
+    text: " || boot < (this.#boots.get(brick) ?? 0)",
     instead: "",
     caughtBy: ["brick/rpc/calls.test.ts"],
     scenario: "a request is not answered once its sender is known to have restarted",

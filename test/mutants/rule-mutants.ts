@@ -414,8 +414,8 @@ const levelling = [
     {
       name: "a brick is sent messages of a level that it does not know",
       file: "brick/rpc/calls.ts",
-      text: "    if (this.#isTooNew(kind)) return;\n",
-      instead: "",
+      text: "if (this.#isTooNew(kind)) release?.();",
+      instead: "if (kind.type < 0) release?.();",
       scenario: "a rolling upgrade under load enables new features once all bricks have them",
     },
     {

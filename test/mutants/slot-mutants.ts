@@ -170,8 +170,8 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: they take the end of a small file system",
       file: "brick/store/space/space-gauge.ts",
-      text: "!isDiskFull && this.reachableBytes()",
-      instead: "!isDiskFull && this.unwrittenBytes()",
+      text: "this.reachableBytes() < this.cleaningBandBytes()",
+      instead: "this.unwrittenBytes() < this.cleaningBandBytes()",
       scenario: "slots leave the end of a small file system to the log",
     },
     {

@@ -322,6 +322,15 @@ export const spaceMutants: readonly Mutant[] = [
       scenario: "a rollback has the space of snapshots recounted at once, not a minute later",
     },
   ]),
+  ...inFile("test/sim/rules/file-systems.test.ts", [
+    {
+      name: "space: the simulator takes a repair after a full file system for needless copying",
+      file: "test/sim/engine/sim-bricks.ts",
+      text: "this.machines.count(writingBricks(state).all) < copies",
+      instead: "this.machines.count(up) < copies",
+      scenario: "the simulator expects repair after a write that leaves out a full file system",
+    },
+  ]),
   ...inFile("control/membership/membership.test.ts", [
     {
       name: "space: time stands still while writes wait for a destroyed volume",

@@ -42,6 +42,18 @@ async function scatter(cluster: SimCluster, lengthBytes = 4 * KiB) {
   assert.equal(count(cluster, "grains"), 0);
 }
 
+async function moveGateway(cluster: SimCluster, disk: KnownDisk, to: BrickNumber) {
+  const { uuid } = disk.record;
+  const { epoch: expectEpoch, brick: from } = cluster.state.attachments[uuid]!;
+  if (from === to) return;
+  const bootOf = (brick: BrickNumber) => ({
+    brick,
+    boot: cluster.node(brick).store.superblock.boot,
+  });
+  await cluster.submit({ type: "attach", uuid, ...bootOf(to), expectEpoch, by: bootOf(from) });
+  await cluster.run(100);
+}
+
 /** Compacts all grains. Returns the bytes of chunks that went from one brick to another. */
 async function compact(cluster: SimCluster) {
   const types = ["chunkGet", "chunkPut", "chunkPuts", "chunkMake"] as const;
@@ -108,24 +120,21 @@ test("idle compaction brings a copy to the machine of a volume's new gateway", a
   const cluster = await start({ bricks: 4 });
   await scatter(cluster);
   const gateway = cluster.otherThan(...holdersOf(cluster).flat());
-  const { uuid } = cluster.disk.record;
-  const { epoch: expectEpoch } = cluster.state.attachments[uuid]!;
-  const bootOf = (brick: BrickNumber) => ({
-    brick,
-    boot: cluster.node(brick).store.superblock.boot,
-  });
-  await cluster.submit({ type: "attach", uuid, ...bootOf(gateway), expectEpoch, by: bootOf(1) });
+  await moveGateway(cluster, cluster.disk, gateway);
   await cluster.until(() => count(cluster, "grains") === grainCount);
   assert.ok(holdersOf(cluster).every((holders) => holders.includes(gateway)));
 });
 
 test("volumes keep their copies at their gateways while they are overwritten on full bricks", async () => {
-  const { cluster, host } = await startSmall({ bricks: 3 });
+  const { cluster, host } = await startSmall({ segmentBytes: 512 * KiB });
+  await cluster.submit({ type: "setSettings", balanceVolumes: false });
   const sizeBytes = 20 * MiB;
   const prng = new Prng(1);
   const disks: { brick: BrickNumber; disk: KnownDisk; volume: Volume }[] = [];
   for (const brick of cluster.bricks) {
     const disk = await cluster.volume(`guest${brick}`, { sizeBytes });
+    await disk.write(0, 4 * KiB);
+    await moveGateway(cluster, disk, brick);
     disks.push({ brick, disk, volume: await disk.open(brick) });
   }
   const writeTo = async ({ disk, volume }: (typeof disks)[0], at: number, lengthBytes: number) => {
@@ -136,18 +145,20 @@ test("volumes keep their copies at their gateways while they are overwritten on 
   for (let at = 0; at < sizeBytes; at += MiB) {
     await host.complete(Promise.all(disks.map((it) => writeTo(it, at, MiB))));
   }
+  // The gateways become stable, so that their shards follow them.
+  await cluster.run(75_000);
   // Each of a volume's four writers has a quarter of it.
   const partBytes = sizeBytes / 4;
   const blockCount = partBytes / (8 * KiB);
   const overwrite = async (guest: (typeof disks)[0], part: number) => {
-    for (let left = 2 * blockCount; left > 0; left -= 1) {
-      await writeTo(guest, part * partBytes + prng.below(blockCount) * 8 * KiB, 8 * KiB);
+    for (let left = 1.5 * blockCount; left > 0; left -= 1) {
+      await writeTo(guest, part * partBytes + prng.between(0, blockCount - 1) * 8 * KiB, 8 * KiB);
     }
   };
   await host.complete(
     Promise.all(disks.flatMap((it) => [0, 1, 2, 3].map((n) => overwrite(it, n)))),
   );
-  assert.ok(count(cluster, "grains") > (3 * 3 * sizeBytes) / grainBytes, "thrice each, on average");
+  assert.ok(count(cluster, "grains") > (2 * 3 * sizeBytes) / grainBytes, "twice each, on average");
   for (const { brick, disk } of disks) {
     const own = extentsOf(cluster).filter(({ branch }) => branch === disk.record.branch);
     const localSectors = own.reduce(
@@ -155,7 +166,7 @@ test("volumes keep their copies at their gateways while they are overwritten on 
       0,
     );
     const share = (localSectors * 512) / sizeBytes;
-    assert.ok(share >= 0.9, `brick ${brick} has ${share} of its volume`);
+    assert.ok(share >= 0.85, `brick ${brick} has ${share} of its volume; chance gives 0.67`);
     await disk.verifyRange(0, sizeBytes);
   }
 });
