@@ -77,7 +77,7 @@ export function sectorCountOf(parts: readonly Extent[]): number {
   return parts.reduce((sum, { sectorCount }) => sum + sectorCount, 0);
 }
 
-function copyPart(part: Extent, old: Buffer, content: Buffer): void {
+export function copyPart(part: Extent, old: Buffer, content: Buffer): void {
   const from = part.chunkSector * sectorBytes;
   old.copy(content, part.firstSector * sectorBytes, from, from + part.sectorCount * sectorBytes);
 }
