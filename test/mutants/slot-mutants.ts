@@ -170,8 +170,8 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: they take the end of a small file system",
       file: "brick/store/space/space-gauge.ts",
-      text: "this.reachableBytes() < this.cleaningBandBytes()",
-      instead: "this.unwrittenBytes() < this.cleaningBandBytes()",
+      text: "!isDiskFull && this.reachableBytes()",
+      instead: "!isDiskFull && this.unwrittenBytes()",
       scenario: "slots leave the end of a small file system to the log",
     },
     {

@@ -28,10 +28,10 @@ const cleaningMs = 1000;
 const shortSegments = 8;
 /**
  * A brick that touches the cleaner's band is short of space, and its small writes then take two
- * flushes. So slots and the cleaner keep so many segments away from the band.
+ * flushes. So the cleaner keeps so many segments away from the band, unless the brick is tiny.
  */
-const tightSegments = 2;
-const goalSegments = 4;
+const goalSegments = 5;
+const goalShareMax = 1 / 25;
 /** A brick still reports low space for this long after it has recovered. */
 const shortForMs = 10_000;
 /** The cleaner catches up within moments, unlike a sweep. */
@@ -147,19 +147,21 @@ export class SpaceGauge {
 
   /** Whether the log can give a segment to slots, and keep the space that the cleaner needs. */
   maySpareSegment(): boolean {
-    return !this.#deps.segments.isDiskFull && !this.isLogTight();
+    const { isDiskFull, table } = this.#deps.segments;
+    return !isDiskFull && this.reachableBytes() >= this.cleaningBandBytes() + table.segmentBytes;
   }
 
   /** Whether writes would soon wait for the segment cleaner, if it freed nothing. */
   isLogTight(): boolean {
-    const marginBytes = tightSegments * this.#deps.segments.table.segmentBytes;
-    return this.reachableBytes() < this.cleaningBandBytes() + marginBytes;
+    return 2 * this.reachableBytes() < this.cleaningBandBytes() + this.cleaningGoalBytes();
   }
 
   /** The space that the segment cleaner keeps free, or ready for the next checkpoint. */
   cleaningGoalBytes(): number {
     const bandBytes = this.cleaningBandBytes();
-    return bandBytes + Math.max(bandBytes, goalSegments * this.#deps.segments.table.segmentBytes);
+    const { segmentBytes, countMax } = this.#deps.segments.table;
+    const marginBytes = Math.min(goalSegments, goalShareMax * countMax) * segmentBytes;
+    return bandBytes + Math.max(bandBytes, marginBytes);
   }
 
   /** Writes are throttled to the segment cleaner's pace when the log has less space than this. */
