@@ -278,11 +278,11 @@ export function localBrickFor(
   return (siblings.size > 1 ? siblings.order(key) : siblings.bricks)[0] ?? gateway;
 }
 
-/** A brick that is short of space still does, until it has to throttle writes. */
+/** A brick that is short of space does not: it could be full before its next report. */
 function takesLocalCopies(state: ClusterState, brick: BrickRecord, copies: number): boolean {
   return (
     takesNew(brick) &&
-    paceOf(brick) !== "throttled" &&
+    paceOf(brick) === "free" &&
     !isCrowded(brick, clusterUsedShare(state), crowdedGateway) &&
     !isAheadInLargeDomain(state, brick, copies)
   );

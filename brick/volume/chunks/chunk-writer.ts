@@ -367,16 +367,6 @@ export class ChunkWriter {
     return nowMs - sinceMs >= this.#context.health.writeHedgeAfterMs(brick);
   }
 
-  /** Whether a local brick throttles a chunk that another brick would take at once. */
-  #isLocalCopyHeld(storing: Storing, { brick, sinceMs }: Asked, nowMs: number): boolean {
-    const { health, self } = this.#context;
-    if (nowMs - sinceMs < health.writeHedgeAfterMs(brick)) return false;
-    const isLocalCopy = storing.withLocalCopy && storing.purpose === "new" && !storing.preferred;
-    if (!isLocalCopy || !areSiblings(this.#context.state(), self, brick)) return false;
-    const other = this.#replacementOf(storing, brick);
-    return other !== null && !this.#mayHoldBack(other);
-  }
-
   #replacementOf(storing: Storing, brick: BrickNumber): BrickNumber | null {
     const others = this.#expected(storing).filter((other) => other !== brick);
     return this.#nextBrick(storing, others);
@@ -407,8 +397,7 @@ export class ChunkWriter {
       }
       for (const asked of storing.asked) {
         if (asked.state !== "waiting") continue;
-        if (!this.#isOverdue(asked, nowMs) && !this.#isLocalCopyHeld(storing, asked, nowMs))
-          continue;
+        if (!this.#isOverdue(asked, nowMs)) continue;
         // No other brick can take the place of a pinned brick.
         if (asked.brick === this.#missingPin(storing)) continue;
         // Without another brick to ask, keep waiting for this one.

@@ -48,25 +48,11 @@ test("a brick that is fuller than others takes fewer copies, even from its own g
   assert.ok(Math.abs(counts[1]! - expected) < 25, counts.join());
 });
 
-test("a brick that is short of space keeps local copies, until it throttles writes", async () => {
-  for (const throttled of [false, true]) {
-    const cluster = makeCluster(53);
-    cluster.setBrick(2, { pressure: { ...noPressure, short: true, throttled } });
-    await writeAll(cluster, 2);
-    assert.equal(chunksOf(cluster)[1] === chunkCount, !throttled);
-  }
-});
-
-test("a local copy that is held back for space goes to a brick that has space", async () => {
-  const cluster = makeCluster(54);
-  cluster.setBrick(4, { pressure: { ...noPressure, short: true } });
-  const bench = makeBench(cluster, {}, 1, 4);
-  const { receive } = cluster.brick(4);
-  cluster.brick(4).receive = (from, message) => from === 4 || receive(from, message);
-  const sinceMs = cluster.time.nowMs;
-  assert.deepEqual(await write(bench, 0, content.subarray(0, 64 * KiB)), { ok: true });
-  assert.equal(bench.stats.writeHedges, 1);
-  assert.ok(cluster.time.nowMs - sinceMs < 500);
+test("a brick that is short of space takes only its share of its own gateway's chunks", async () => {
+  const cluster = makeCluster(53);
+  cluster.setBrick(2, { pressure: { ...noPressure, short: true } });
+  await writeAll(cluster, 2);
+  assert.ok(chunksOf(cluster)[1]! < 0.75 * chunkCount, chunksOf(cluster).join());
 });
 
 test("gateways that write identical data do not each keep a local copy", async () => {
