@@ -22,12 +22,14 @@ export function chooseHolder(
 ): BrickNumber | null {
   const nowMs = context.platform.clock.nowMs();
   const { reads } = context.health;
-  const [usual, ...others] = usualOrder(context, holders, turn);
+  const { bricks } = context.state();
+  const usual = usualHolder(context, holders, turn, nowMs);
   if (usual === undefined) return null;
   if (!reads.isBusy(usual, nowMs)) return usual;
   let chosen = usual;
   let waitMsMax = reads.waitMs(sourceOf(context, usual), bytes, nowMs) / gainMin;
-  for (const brick of others) {
+  for (const brick of holders) {
+    if (brick === usual || !isReachable(bricks[brick])) continue;
     const waitMs = reads.waitMs(sourceOf(context, brick), bytes, nowMs);
     if (waitMs >= waitMsMax || rankOf(context, brick, nowMs) > rank.other) continue;
     chosen = brick;
@@ -36,13 +38,21 @@ export function chooseHolder(
   return chosen;
 }
 
-/** The reachable holders, in the order in which to ask them while none is busy. */
-function usualOrder(context: ChunkContext, holders: readonly BrickNumber[], turn: number) {
+/** The reachable holder to ask while none is busy. */
+function usualHolder(
+  context: ChunkContext,
+  holders: readonly BrickNumber[],
+  turn: number,
+  nowMs: number,
+): BrickNumber | undefined {
+  const { self } = context;
   const { bricks } = context.state();
-  const nowMs = context.platform.clock.nowMs();
+  // Most reads end here, and sorting would cost each of them CPU time.
+  const isOwn = holders.includes(self) && isReachable(bricks[self]);
+  if (isOwn && rankOf(context, self, nowMs) === rank.own) return self;
   const order = holders.filter((brick) => isReachable(bricks[brick])).sort((a, b) => a - b);
   order.push(...order.splice(0, turn % order.length));
-  return order.sort((a, b) => rankOf(context, a, nowMs) - rankOf(context, b, nowMs));
+  return order.sort((a, b) => rankOf(context, a, nowMs) - rankOf(context, b, nowMs))[0];
 }
 
 /** All holders: `first`, then the others from the best to the worst. */
