@@ -111,8 +111,7 @@ export class SlotWriter {
     const { slots } = segments.table;
     const inRun = slots.takeInRun(cursor);
     if (inRun !== null) return inRun;
-    // A whole grain that stayed in the log would be copied at each turn of the cleaner.
-    const mayGrow = claim !== "cleaning" || !gauge.isLogTight();
+    const mayGrow = claim !== "cleaning";
     // A MiB that is scattered over the last few holes would break up further runs when it dies.
     const needsRun = cursor !== this.#sharedRun && slots.freeBytes < slots.segmentBytes;
     if (mayGrow && (needsRun || gauge.isRoomy()) && this.#grow()) return "later";
