@@ -194,6 +194,8 @@ test("a slow holder's copy is left to the sweep, since repair may come to list i
   store.chunks.put = (...given) => void held.push(() => put(...given));
   await cluster.until(() => count(cluster, "grains") === grainCount);
   assert.ok(held.length > 0 && !holdersOf(cluster).flat().includes(slow));
+  // A replica ignores a release until it knows that the entry with that chunk has committed.
+  await cluster.run(500);
   for (const goOn of held) goOn();
   await cluster.run(500);
   assert.ok(mainChunks(cluster).every(({ key }) => store.chunks.has(key)));
