@@ -75,6 +75,14 @@ export const compactionMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/upkeep/recipes.test.ts", [
     {
+      name: "compaction: a half-stored chunk is not counted as garbage",
+      file: "brick/volume/chunks/chunk-writer.ts",
+      text: "abandon: () => this.#giveUp(storing)",
+      instead: "abandon: () => this.#end(storing)",
+      scenario:
+        "at feature level 1, the copies of a rewrite that never gets its others count as garbage",
+    },
+    {
       name: "compaction: a holder answers before its new chunk is durable",
       file: "brick/upkeep/rewrite/chunk-maker.ts",
       text: "return new Promise((resolve) => {",

@@ -4,7 +4,10 @@ import { totalBytes } from "../../../brick/memory/parts.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
-import { chunkMakeMessage } from "../../../brick/upkeep/rewrite/recipe-messages.ts";
+import {
+  chunkMakeMessage,
+  sourceUnreadable,
+} from "../../../brick/upkeep/rewrite/recipe-messages.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
 import { messageType } from "../../formats/message-table.ts";
 import type { KnownDisk } from "../engine/known-disk.ts";
@@ -114,6 +117,32 @@ test("at feature level 1, the primary assembles the chunks", async () => {
   const cluster = await start({ levelsOf: () => ({ ...ownLevels, newest: 1 }) });
   await scatter(cluster);
   assert.ok((await compact(cluster)) >= dataBytes);
+});
+
+test("at feature level 1, the copies of a rewrite that never gets its others count as garbage", async () => {
+  const cluster = await start({ levelsOf: () => ({ ...ownLevels, newest: 1 }) });
+  await scatter(cluster);
+  const { primary } = cluster.shard();
+  const unreleasedBytes = () => cluster.node(primary).store.counters.unreleasedBytes;
+  assert.equal(unreleasedBytes(), 0);
+  const puts: number[] = [messageType.chunkPut, messageType.chunkPuts];
+  cluster.world.network.filter = (_from, to, { type, reply }) =>
+    to === primary || reply || !puts.includes(type);
+  await cluster.until(() => count(cluster, "failed") >= grainCount);
+  await cluster.run(100);
+  assert.equal(unreleasedBytes(), dataBytes);
+});
+
+test("a chunk whose length disagrees with the map is not copied", async () => {
+  const cluster = await start();
+  const [main] = mainChunks(cluster);
+  const parts = [{ ...main!, sectorCount: 8, chunkSectors: 64 }];
+  const recipes = [{ owner: 2 ** 40, branch: main!.branch, grain: 0, parts }];
+  const request = { gcEpoch: cluster.state.gcEpoch, recipes };
+  const reply = await cluster.world.complete(
+    cluster.node(1).calls.request(2, chunkMakeMessage, request),
+  );
+  assert.equal(reply!.results[0]!.status, sourceUnreadable);
 });
 
 test("idle compaction brings a copy to the machine of a volume's new gateway", async () => {
