@@ -1,6 +1,6 @@
 import type { BrickRecord, ClusterState } from "../../cluster/cluster-state.ts";
 import type { ClusterDebt } from "../../cluster/placement/debt.ts";
-import { domainsOf } from "../../cluster/placement/failure-domain.ts";
+import { shareMachine } from "../../cluster/placement/machines.ts";
 import {
   emptiestOrder,
   localCopyPlacement,
@@ -45,9 +45,8 @@ export function compactionOrder(plan: CompactionPlan, placing: Placing): BrickNu
     const near = repairPlacement(state, copies).orderNear(main.key, main.holders);
     return near.toSorted((a, b) => rankOf(a) - rankOf(b));
   }
-  const machineOf = domainsOf(state).levels[1];
   const isLocal = (brick: BrickNumber) =>
-    gateway !== undefined && machineOf(brick) === machineOf(gateway);
+    gateway !== undefined && shareMachine(state, brick, gateway);
   const local = main.holders.find(isLocal) ?? gateway;
   const holderLead = holderLeadMin + chance * (holderLeadMax - holderLeadMin);
   const rankOf = (brick: BrickRecord) =>
