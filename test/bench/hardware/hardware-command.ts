@@ -35,6 +35,7 @@ export function addHardware(bench: Command): void {
     .option("--first-only <NAME,...>", "jobs that run only on the first kind of --disks")
     .option("--seconds <N>", "time of each job (default: 10, but 60 where compaction runs)")
     .option("--rounds <N>", "run everything N times, on new clusters, and show medians", "1")
+    .option("--repeats <N>", "run each job N times in a row on each cluster", "1")
     .option("--disks <KIND,...>", `each in turn: ${Object.keys(diskTimings).join(", ")}`, "ssd")
     .option("--link <MBIT>", "speed of each link in Mbit/s", "1000")
     .option("--copies <N>", "copies of each volume", "2")
@@ -109,6 +110,7 @@ function planOf(names: readonly string[], given: Given) {
     ),
     targets: targetsOf(given),
     rounds: count("rounds", 99),
+    repeats: count("repeats", 99),
     jobs: hardwareJobs.filter(({ name }) => jobs.includes(name)),
     firstOnly: choose("--first-only", given.firstOnly?.split(",") ?? [], jobNames),
     seconds: parseOptional("--seconds", given.seconds, wholeNumberSchema(1, 9999)),

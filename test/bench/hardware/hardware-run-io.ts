@@ -33,6 +33,7 @@ export interface HardwareRun {
   /** The names of the jobs that run only on the first of `hardwares`. */
   readonly firstOnly: readonly string[];
   readonly seconds: number | null;
+  readonly repeats: number;
   /** The `endisk` of a checkout, or null for Ceph. */
   readonly program: string | null;
   readonly names: Pick<HardwareRow, "target" | "round" | "against">;
@@ -72,7 +73,8 @@ export async function runOnHardware(run: HardwareRun): Promise<void> {
       for (const hardware of run.firstOnly.includes(job.name) ? [first] : run.hardwares) {
         machines.slowDown(hardware);
         await runJob(system.clients, job, Math.ceil(warmUpShare * seconds));
-        for (const [target, clients] of ways) {
+        const turns = Array.from({ length: run.repeats }, () => [...ways]).flat();
+        for (const [target, clients] of turns) {
           const work = () => runJob(clients, job, seconds);
           const figures = await measure({ run, hardware, machines, system }, work);
           const limit = physicalLimit(hardware, job, plan.clients);
