@@ -51,6 +51,8 @@ export interface RealClusterOptions {
   volumes?: readonly string[];
   /** Further arguments of `endisk up`. */
   upArgs?: readonly string[];
+  /** The options of a brick that is started separately, in place of `capacity`. */
+  newBrickArgs?: (number: number) => readonly string[];
   /** Additional environment variables. */
   environment?: Readonly<Record<string, string>>;
   /** The host address that portals listen on. Outside loopback, access is denied by default. */
@@ -200,8 +202,8 @@ export class RealCluster {
   }
 
   #newBrickArgs(number: number): string[] {
-    const capacity = this.#options.capacity ?? "4GiB";
-    return [...this.#addressArgs(number), "--capacity", capacity];
+    const { capacity = "4GiB", newBrickArgs } = this.#options;
+    return [...this.#addressArgs(number), ...(newBrickArgs?.(number) ?? ["--capacity", capacity])];
   }
 
   #addressArgs(number: number): string[] {

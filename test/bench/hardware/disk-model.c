@@ -30,7 +30,7 @@ static struct timing {
   double command_us, seek_us, read_mib_us, write_mib_us, flush_us, read_wait_us, write_wait_us;
 } timing;
 static struct counts {
-  double read_bytes, written_bytes, flushes, busy_us;
+  double read_bytes, written_bytes, flushes, busy_us, seeks;
 } counts;
 
 static char *medium;
@@ -72,6 +72,7 @@ static double seek_us(off_t offset, size_t length) {
     return 0;
   }
   stream_ends[oldest++ % stream_count] = offset + length;
+  if (timing.seek_us > 0) counts.seeks++;
   return timing.seek_us;
 }
 

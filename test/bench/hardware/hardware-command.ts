@@ -15,13 +15,13 @@ import { buildFio } from "../jobs/fio.ts";
 import { orUsageError } from "../jobs/jobs-command.ts";
 import { pairedProgram } from "../jobs/paired-run-io.ts";
 import { cleanUpAtExit } from "./clean-up-io.ts";
-import { type DiskKind, diskTimings } from "./hardware.ts";
+import { type MachineDisks, machineDisks } from "./hardware.ts";
 import { runOnHardware } from "./hardware-run-io.ts";
 import { caseOf, type HardwareRow, hardwareTables, legend, plainCeph } from "./hardware-table.ts";
 import { isolate } from "./machines-io.ts";
 import { fullPercentDefault, hardwareJobs, type ScenarioName, scenarios } from "./scenarios.ts";
 
-const machines = 3;
+const diskNames = Object.keys(machineDisks) as MachineDisks[];
 const jobNames = hardwareJobs.map(({ name }) => name);
 
 type Given = Record<string, string> & { end: boolean; ceph?: true };
@@ -29,16 +29,18 @@ type Given = Record<string, string> & { end: boolean; ceph?: true };
 export function addHardware(bench: Command): void {
   bench
     .command("hardware")
-    .description("Measure on three modelled machines, with the links and disks that users own")
+    .description("Measure on modelled machines, with the links and disks that users own")
     .argument("[scenarios...]", `${Object.keys(scenarios).join(", ")}; none prints --results`)
     .option("--jobs <NAME,...>", `some of ${jobNames.join(", ")} (default: all)`)
     .option("--first-only <NAME,...>", "jobs that run only on the first kind of --disks")
     .option("--seconds <N>", "time of each job (default: 10, but 60 where compaction runs)")
     .option("--rounds <N>", "run everything N times, on new clusters, and show medians", "1")
     .option("--repeats <N>", "run each job N times in a row on each cluster", "1")
-    .option("--disks <KIND,...>", `each in turn: ${Object.keys(diskTimings).join(", ")}`, "ssd")
+    .option("--machines <N>", "machines with disks", "3")
+    .option("--disks <KIND,...>", `each in turn: ${diskNames.join(", ")}`, "ssd")
     .option("--link <MBIT>", "speed of each link in Mbit/s", "1000")
     .option("--copies <N>", "copies of each volume", "2")
+    .option("--device-class <CLASS>", "the device class that END's volumes prefer")
     .option("--capacity <SIZE>", "size of each brick in the used scenarios", "512MiB")
     .option("--full <PERCENT>", "how full those bricks are", String(fullPercentDefault))
     .option("--slowdown <N>", "factor for links, disks, and END's timers and thresholds", "10")
@@ -95,7 +97,12 @@ function planOf(names: readonly string[], given: Given) {
       throw new UsageError(`${what}: "${word}" is none of ${known.join(", ")}`);
     });
   const jobs = choose("--jobs", given.jobs?.split(",") ?? jobNames, jobNames);
-  const disks = choose("--disks", given.disks!.split(","), Object.keys(diskTimings) as DiskKind[]);
+  const disks = choose("--disks", given.disks!.split(","), diskNames);
+  const machines = count("machines", 20);
+  const repeats = count("repeats", 99);
+  if (names.includes("rebuild") && (repeats > 1 || machines <= Number(given.copies))) {
+    throw new UsageError("a rebuild needs more machines than copies, and --rounds to repeat it");
+  }
   const rest = {
     machines,
     linkMbit: count("link", 100_000),
@@ -103,14 +110,17 @@ function planOf(names: readonly string[], given: Given) {
     slowdown: count("slowdown", 100),
   };
   // Systems are set up differently on spinning disks, so only kinds of flash can share a cluster.
-  const groups = [...Map.groupBy(disks, (disk) => disk === "hdd").values()];
+  const groups = [
+    ...Map.groupBy(disks, (disk) => (disk.includes("hdd") ? disk : "flash")).values(),
+  ];
   return {
     cases: choose("scenario", names, Object.keys(scenarios) as ScenarioName[]).flatMap((scenario) =>
       groups.map((kinds) => ({ scenario, hardwares: kinds.map((disk) => ({ ...rest, disk })) })),
     ),
     targets: targetsOf(given),
     rounds: count("rounds", 99),
-    repeats: count("repeats", 99),
+    repeats,
+    deviceClass: given.deviceClass ?? null,
     jobs: hardwareJobs.filter(({ name }) => jobs.includes(name)),
     firstOnly: choose("--first-only", given.firstOnly?.split(",") ?? [], jobNames),
     seconds: parseOptional("--seconds", given.seconds, wholeNumberSchema(1, 9999)),
@@ -126,8 +136,9 @@ function planOf(names: readonly string[], given: Given) {
 }
 
 function targetsOf(given: Given) {
-  const other = given.against === undefined ? null : basename(resolve(given.against));
-  const own = given.name ?? commitName();
+  const suffix = given.deviceClass === undefined ? "" : ` (${given.deviceClass})`;
+  const other = given.against === undefined ? null : basename(resolve(given.against)) + suffix;
+  const own = (given.name ?? commitName()) + suffix;
   const targets = [
     ...(given.end ? [{ target: own, against: other, program: endiskPath }] : []),
     ...(other ? [{ target: other, against: null, program: pairedProgram(given.against!) }] : []),

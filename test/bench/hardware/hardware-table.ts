@@ -17,7 +17,22 @@ export interface Figures {
   readonly linkBusy: number;
   readonly diskBusy: number;
   readonly cpuBusy: number;
+  readonly seeks?: number;
+  readonly extraCopies?: number;
+  readonly failovers?: number;
+  readonly rebuildShare?: number;
+  readonly keptShare?: number;
 }
+
+/** A table has these columns only if one of its runs has the figure. */
+const optionalColumns = [
+  { head: "seeks", figure: "seeks", factor: 1 },
+  { head: "%extra", figure: "extraCopies", factor: 100 },
+  { head: "failovers", figure: "failovers", factor: 1 },
+  { head: "%rebuild", figure: "rebuildShare", factor: 100 },
+  { head: "%kept", figure: "keptShare", factor: 100 },
+] as const;
+type OptionalColumn = (typeof optionalColumns)[number];
 
 /** One line of the results file. */
 export interface HardwareRow extends Figures {
@@ -45,6 +60,10 @@ wire ... from   KiB for each command: on all links, to all disks, and from them
 flushes, CPU us of all disks and storage processes, for each command; background work counts
 %link, %disk    how busy the busiest one was
 %CPU            how busy this machine was
+seeks           of all spinning disks, for each command
+%extra          chunk bytes that END stored beyond the volume's copies, in large writes
+failovers       how often a brick or an OSD counted as failed or slow; the most of any run
+%rebuild, %kept the rebuild's share of one link, and the share of its commands that the guest kept
 *               in one of these runs, the processor was full, and no link or disk was`;
 
 function isProcessorBound({ cpuBusy, linkBusy, diskBusy }: Figures): boolean {
@@ -59,20 +78,23 @@ export function caseOf({ hardware, scenario, job }: HardwareRow): string {
 export function hardwareTables(rows: readonly HardwareRow[]): string {
   const tables = [...Map.groupBy(rows, ({ hardware }) => hardware)].map(([hardware, its]) => {
     const sorted = its.toSorted((a, b) => a.scenario.localeCompare(b.scenario));
-    const lines = [...Map.groupBy(sorted, caseOf).values()].flatMap(linesOfCase);
-    return `${hardware}\n${table(heads, lines)}`;
+    const columns = optionalColumns.filter(({ figure }) => its.some((row) => figure in row));
+    const cases = [...Map.groupBy(sorted, caseOf).values()];
+    const lines = cases.flatMap((runs) => linesOfCase(runs, columns));
+    return `${hardware}\n${table([...heads, ...columns.map(({ head }) => head)], lines)}`;
   });
   return tables.join("\n\n");
 }
 
-function linesOfCase(rows: readonly HardwareRow[]): (string | number)[][] {
+function linesOfCase(rows: readonly HardwareRow[], columns: readonly OptionalColumn[]) {
   const byTarget = Map.groupBy(rows, ({ target }) => target);
   const rateOf = (runs: readonly HardwareRow[]) => median(runs.map(({ rate }) => rate));
   const [ceph] = [plainCeph, nearCeph]
     .flatMap((target) => (byTarget.has(target) ? [byTarget.get(target)!] : []))
     .sort((a, b) => rateOf(b) - rateOf(a));
   return [...byTarget].map(([target, runs]) => {
-    const of = (figure: keyof Figures) => median(runs.map((run) => run[figure]));
+    const of = (figure: Exclude<keyof Figures, OptionalColumn["figure"]>) =>
+      median(runs.map((run) => run[figure]));
     const { scenario, job, limit } = runs[0]!;
     const partnersOf = (run: HardwareRow) =>
       rows.filter((other) => other.target === run.against && other.round === run.round);
@@ -87,6 +109,11 @@ function linesOfCase(rows: readonly HardwareRow[]): (string | number)[][] {
       ...[of("wireBytes"), of("writtenBytes"), of("readBytes")].map((it) => rounded(it / KiB)),
       ...[of("flushes").toFixed(2), rounded(of("cpuUs"))],
       ...[of("linkBusy"), of("diskBusy"), of("cpuBusy")].map(percent),
+      ...columns.map(({ figure, factor }) => {
+        const values = runs.flatMap((run) => run[figure] ?? []);
+        if (values.length === 0) return "";
+        return rounded(factor * (figure === "failovers" ? Math.max(...values) : median(values)));
+      }),
     ];
   });
 }

@@ -33,6 +33,15 @@ export const diskTimings = {
 } as const;
 export type DiskKind = keyof typeof diskTimings;
 
+/** What each machine has: one disk, or a small flash disk beside a spinning one. */
+export const machineDisks = {
+  ssd: ["ssd"],
+  nvme: ["nvme"],
+  hdd: ["hdd"],
+  "ssd+hdd": ["ssd", "hdd"],
+} as const satisfies Record<string, readonly DiskKind[]>;
+export type MachineDisks = keyof typeof machineDisks;
+
 function timing(us: readonly [number, number, number, number, number, number, number]): DiskTiming {
   const [commandUs, seekUs, readMibUs, writeMibUs, flushUs, readWaitUs, writeWaitUs] = us;
   return { commandUs, seekUs, readMibUs, writeMibUs, flushUs, readWaitUs, writeWaitUs };
@@ -41,11 +50,20 @@ function timing(us: readonly [number, number, number, number, number, number, nu
 export interface Hardware {
   /** Machines with a disk, numbered from 1. One more has no disk, and is for a client outside. */
   readonly machines: number;
-  readonly disk: DiskKind;
+  readonly disk: MachineDisks;
   readonly linkMbit: number;
   readonly copies: number;
   /** Links, disks and END's clock are this many times slower, so that processors are no limit. */
   readonly slowdown: number;
+}
+
+/** All disks, machine by machine. A disk is small if a larger one follows in its machine. */
+export function disksOf({ machines, disk }: Hardware) {
+  return Array.from({ length: machines }, (_, at) =>
+    machineDisks[disk].map((kind, place, { length }) => {
+      return { machine: at + 1, kind, isSmall: place < length - 1 };
+    }),
+  ).flat();
 }
 
 export function hardwareText({ machines, disk, linkMbit, copies, slowdown }: Hardware): string {
@@ -59,21 +77,27 @@ export function hardwareText({ machines, disk, linkMbit, copies, slowdown }: Har
 const payloadShare = 1448 / 1538;
 const readShares = { read: 1, randread: 1, randrw: 0.7, write: 0, randwrite: 0 };
 
+/** The bytes of payload that a link carries in a second, at the model's full speed. */
+export function linkBytesPerSecond({ linkMbit }: Hardware): number {
+  return (1e6 * linkMbit * payloadShare) / 8;
+}
+
 export function readShareOf(job: Job): number {
   return readShares[job.pattern];
 }
 
 /**
  * The most commands a second, at the model's full speed, if no cache answers a read and each
- * acknowledged write is durable. `clients` has the machine of each volume's client.
+ * acknowledged write is durable. `clients` has the machine of each volume's client. Only the first
+ * disk of each machine counts.
  */
 export function physicalLimit(hardware: Hardware, job: Job, clients: readonly number[]): number {
-  const { machines, copies, linkMbit } = hardware;
-  const disk = diskTimings[hardware.disk];
+  const { machines, copies } = hardware;
+  const disk = diskTimings[machineDisks[hardware.disk][0]];
   const reads = readShareOf(job);
   const writes = 1 - reads;
   const isOutside = clients.some((machine) => machine > machines);
-  const linkUs = (8 * job.blockBytes) / (linkMbit * payloadShare);
+  const linkUs = (1e6 * job.blockBytes) / linkBytesPerSecond(hardware);
   const readUs = disk.commandUs + disk.seekUs + (disk.readMibUs * job.blockBytes) / MiB;
   // Writes that wait together can share a command, a seek and a flush.
   const writeUs = (disk.writeMibUs * job.blockBytes) / MiB;

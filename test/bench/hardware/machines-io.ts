@@ -6,10 +6,10 @@ import { KiB, MiB } from "../../../brick/sizes.ts";
 import { UsageError } from "../../../tools/endisk/command-line/options.ts";
 import { Namespaces } from "../../failures/namespaces-io.ts";
 import { cleanUp, killChildren, onCleanUp, runSync } from "./clean-up-io.ts";
-import type { Hardware } from "./hardware.ts";
+import { disksOf, type Hardware } from "./hardware.ts";
 import { buildDiskModel, ModelledDisk } from "./modelled-disk-io.ts";
 
-/** Machines on one switch: network namespaces with shaped links, and a modelled disk in each. */
+/** Machines on one switch: network namespaces with shaped links, and modelled disks in each. */
 
 const isolatedVariable = "END_BENCH_IS_ISOLATED";
 /** A frame's preamble, checksum and gap take the wire too. */
@@ -38,7 +38,7 @@ export type Counts = ReturnType<ModelledMachines["counts"]>;
 export class ModelledMachines {
   readonly network: Namespaces;
   readonly folder = mkdtempSync(join(tmpdir(), "endisk-hardware-"));
-  /** The disk of machine k is at k - 1. */
+  /** In the order of `disksOf`. */
   readonly disks: ModelledDisk[] = [];
   /** This file exists once the hardware is slow. */
   readonly slowFile = join(this.folder, "slow");
@@ -59,7 +59,8 @@ export class ModelledMachines {
     }
   }
 
-  private constructor(network: Namespaces, { machines, disk }: Hardware, diskBytes: number) {
+  private constructor(network: Namespaces, hardware: Hardware, diskBytes: number) {
+    const { machines } = hardware;
     onCleanUp(() => rmSync(this.folder, { recursive: true, maxRetries: 10 }));
     this.network = network;
     this.#links = Array.from({ length: machines + 1 }, (_, at) => network.linkOf(at + 1));
@@ -82,8 +83,8 @@ export class ModelledMachines {
       );
     }
     const model = buildDiskModel(this.folder);
-    for (let number = 1; number <= machines; number += 1) {
-      this.disks.push(new ModelledDisk(model, join(this.folder, `disk${number}`), diskBytes, disk));
+    for (const [at, { kind }] of disksOf(hardware).entries()) {
+      this.disks.push(new ModelledDisk(model, join(this.folder, `disk${at + 1}`), diskBytes, kind));
     }
   }
 
@@ -95,8 +96,11 @@ export class ModelledMachines {
     });
   }
 
-  slowDown({ disk, linkMbit, slowdown }: Hardware): void {
-    for (const modelled of this.disks) modelled.setTiming(disk, slowdown);
+  slowDown(hardware: Hardware): void {
+    const { linkMbit, slowdown } = hardware;
+    for (const [at, { kind }] of disksOf(hardware).entries()) {
+      this.disks[at]!.setTiming(kind, slowdown);
+    }
     const bitsPerSecond = Math.round((1e6 * linkMbit) / slowdown);
     // An idle link saves up a millisecond of its rate, or three frames.
     const burstBytes = Math.max(4 * KiB, Math.round(bitsPerSecond / 8000));

@@ -54,7 +54,8 @@ export class ModelledDisk {
   counts() {
     const bytes = readFileSync(this.#control);
     const field = (at: number) => bytes.readDoubleLE(8 * at);
-    return { readBytes: field(0), writtenBytes: field(1), flushes: field(2), busyUs: field(3) };
+    const [flushes, busyUs, seeks] = [field(2), field(3), field(4)];
+    return { readBytes: field(0), writtenBytes: field(1), flushes, busyUs, seeks };
   }
 
   mountNewExt4(folder: string): void {

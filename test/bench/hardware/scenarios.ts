@@ -11,6 +11,15 @@ function job(name: string, pattern: Job["pattern"], blockBytes: number, depth: n
 /** Makes a volume a used one. Deep writes share their commits, which saves the processor. */
 export const overwriteJob: Job = { ...job("overwrite", "randwrite", 8 * KiB, 128), prepares: 1 };
 
+export const loneWriteJob = job("write-4k-d1", "randwrite", 4 * KiB, 1);
+export const bulkJob = job("write-1m-d32", "randwrite", MiB, 32);
+
+/** A guest with a modest load: 1,000 commands a second at the model's full speed. */
+export function guestJob({ slowdown }: Hardware) {
+  const ratesMax = [Math.ceil(700 / slowdown), Math.ceil(300 / slowdown)] as const;
+  return { ...job("mix-8k-modest", "randrw", 8 * KiB, 16), ratesMax };
+}
+
 /**
  * Jobs run in this order, since large writes make a used volume new again. All are random, which
  * lets Ceph use several OSDs at a time.
@@ -19,7 +28,7 @@ export const hardwareJobs: readonly Job[] = [
   job("read-1m", "randread", MiB, 8),
   job("read-4k-d1", "randread", 4 * KiB, 1),
   job("read-4k-d32", "randread", 4 * KiB, 32),
-  job("write-4k-d1", "randwrite", 4 * KiB, 1),
+  loneWriteJob,
   job("write-4k-d32", "randwrite", 4 * KiB, 32),
   job("write-8k-d16", "randwrite", 8 * KiB, 16),
   job("mix-8k-d16", "randrw", 8 * KiB, 16),
@@ -27,6 +36,7 @@ export const hardwareJobs: readonly Job[] = [
   { ...job("mix-8k-zipf", "randrw", 8 * KiB, 16), zipf: 1.1 },
   job("write-64k-d1", "randwrite", 64 * KiB, 1),
   job("write-1m", "randwrite", MiB, 8),
+  bulkJob,
 ];
 
 export interface Scenario {
@@ -47,6 +57,8 @@ export const scenarios = {
   used: { isUsed: true, clients: lone },
   "used-each": { isUsed: true, clients: onEach },
   "used-outside": { isUsed: true, clients: outside },
+  rebuild: { isUsed: false, clients: lone },
+  neighbour: { isUsed: false, clients: () => [1, 1] },
 } as const satisfies Record<string, Scenario>;
 export type ScenarioName = keyof typeof scenarios;
 
@@ -58,14 +70,15 @@ export interface UsedBricks {
 
 const newSizes = { capacityBytes: 16 * GiB, dataBytes: 512 * MiB };
 
-/** The size of each brick and of each volume. */
+/** The size of each brick and of each volume. Small disks add nothing to the volumes' size. */
 export function sizesOf(scenario: Scenario, { machines, copies }: Hardware, used: UsedBricks) {
   const storedBytes = (machines * used.capacityBytes * used.fullPercent) / 100;
   const { capacityBytes, dataBytes } = scenario.isUsed
     ? { capacityBytes: used.capacityBytes, dataBytes: storedBytes / copies }
     : newSizes;
   const volumeBytes = Math.floor(dataBytes / scenario.clients(machines).length / MiB) * MiB;
-  return { capacityBytes, volumeBytes };
+  const smallCapacityBytes = Math.max(capacityBytes / 8, 256 * MiB);
+  return { capacityBytes, smallCapacityBytes, volumeBytes };
 }
 
 export const fullPercentDefault = 67;

@@ -101,6 +101,8 @@ export function fioArguments(options: {
   ];
   if (job.alignBytes !== undefined) args.push(`--blockalign=${job.alignBytes}`);
   if (job.zipf !== undefined) args.push(`--random_distribution=zipf:${job.zipf}`);
+  if (job.ratesMax !== undefined) args.push(`--rate_iops=${job.ratesMax.join(",")}`);
+  if (job.rampSeconds !== undefined) args.push(`--ramp_time=${job.rampSeconds}`);
   if (job.isUnique === true) args.push("--refill_buffers=1");
   if (options.warmsUp === true || job.isUnique === true) args.push("--randrepeat=0");
   if (job.flush === true) args.push("--fsync=1");

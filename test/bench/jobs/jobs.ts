@@ -17,6 +17,10 @@ export interface Job {
   alignBytes?: number;
   /** Offsets follow a Zipf distribution with this exponent. */
   zipf?: number;
+  /** The most reads, and the most writes, of each second. */
+  ratesMax?: readonly [reads: number, writes: number];
+  /** The job first runs unmeasured for this long. */
+  rampSeconds?: number;
   /** Gap after each block. */
   skipBytes?: number;
   /** Every block is new random data, and each run uses different offsets. */

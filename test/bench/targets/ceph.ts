@@ -32,7 +32,10 @@ export interface CephOptions {
   /** The memory budget of each OSD in bytes, or null for Ceph's default. */
   memory: number | null;
   /** Gives OSD k the machine k + 1 and the block device k. By default, OSDs use files, here. */
-  hardware?: { readonly machines: Machines; readonly devices: readonly string[] };
+  hardware?: {
+    readonly machines: Machines;
+    readonly devices: readonly { readonly data: string; readonly database?: string }[];
+  };
 }
 
 export class Ceph {
@@ -78,6 +81,34 @@ export class Ceph {
   async letReplicasRead(): Promise<void> {
     const objects = ["-b", "4096", "-t", "64", "--max-objects", String(8 * placementGroups)];
     await this.#run("rados", ["-p", "rbd", "bench", "60", "write", ...objects, "--no-cleanup"]);
+  }
+
+  /** Kills the last OSD, and returns once the monitor knows. */
+  async killLastOsd(): Promise<void> {
+    await endProcess(this.#daemons.pop()!, "SIGKILL");
+    await this.#run("ceph", ["osd", "down", String(this.#osdCount)]);
+  }
+
+  /** Gives up the killed OSD, so that the others rebuild its copies. */
+  async giveUpKilledOsd(): Promise<void> {
+    await this.#run("ceph", ["osd", "out", String(this.#osdCount)]);
+  }
+
+  async recoveredBytes(): Promise<number> {
+    const ofEach = Array.from({ length: this.#osdCount }, async (_, osd) => {
+      const dump = await this.#run("ceph", ["daemon", `osd.${osd}`, "perf", "dump", "osd"]);
+      return JSON.parse(dump).osd.recovery_bytes as number;
+    });
+    return (await Promise.all(ofEach)).reduce((total, bytes) => total + bytes, 0);
+  }
+
+  /** It grows whenever an OSD counts as down, or as up again. */
+  async osdMapEpoch(): Promise<number> {
+    return JSON.parse(await this.#run("ceph", ["osd", "stat", "--format=json"])).epoch;
+  }
+
+  get #osdCount(): number {
+    return this.#daemons.filter(({ spawnargs }) => spawnargs.includes("ceph-osd")).length;
   }
 
   async stop(): Promise<void> {
@@ -193,7 +224,8 @@ function settings(of: CephOptions & { id: string; monitor: string }): string {
   };
   const osds = (hardware?.devices ?? []).map((device, osd) =>
     section(`osd.${osd}`, {
-      "bluestore block path": device,
+      "bluestore block path": device.data,
+      ...(device.database !== undefined && { "bluestore block db path": device.database }),
       "public addr": hardware!.machines.host(osd + 1),
       "crush location": `root=default host=machine${osd + 1}`,
     }),
