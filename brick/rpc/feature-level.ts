@@ -42,6 +42,7 @@ const levelOf = {
   datedProjects: 2,
   watchedStores: 2,
   keptCopies: 2,
+  mapsOnFlash: 2,
   recipes: 2,
   passedOnCopies: 2,
   writeRounds: 2,

@@ -74,6 +74,8 @@ const grantedPortal = z.object({
   /** Equal for the bricks of one machine. */
   machine: z.string(),
   isUp: z.boolean(),
+  /** Set for a brick on a spinning disk, if hosts should rather log in at one on flash. */
+  isLastChoice: z.boolean().optional(),
   portalAddress: address,
   apiAddress: address,
 });

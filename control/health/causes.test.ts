@@ -289,12 +289,13 @@ test("a brick that is down after a planned stop is reported as stopped", () => {
   assert.equal(problemsOf(facts)[0]!.what, "brick 3 was stopped");
 });
 
-test("mixed device classes are a note, which ignores spares and unknown classes", () => {
+test("too little flash is a note, which ignores spares and unknown classes", () => {
   const spinning = withBrick(healthyInput(), 1, { deviceClass: "hdd" });
   const mixed = withBrick(spinning, 3, { deviceClass: "ssd" });
   assert.deepEqual(codes(mixed), [["classes_mixed"]]);
   assert.ok(isHealthy(problemsOf(mixed)));
   assert.deepEqual(codes(spinning), []);
+  assert.deepEqual(codes(withBrick(mixed, 2, { deviceClass: "ssd" })), []);
   assert.deepEqual(codes(withBrick(mixed, 3, { spare: true })), []);
 });
 

@@ -26,7 +26,10 @@ export const problemTable = {
   capacity_reduced: ["info", "A brick's file system has no space for all of its capacity."],
   disk_hung: ["warning", "A brick's disk has not completed a write for seconds."],
   disk_slow: ["warning", "A brick's disk is far slower than the others of its device class."],
-  classes_mixed: ["info", "Bricks are on flash and on spinning disks, which slow small writes."],
+  classes_mixed: [
+    "info",
+    "Small writes wait for spinning disks, because there is too little flash.",
+  ],
   disk_failing: ["warning", "SMART says that a disk under a brick is failing."],
   disk_worn: ["warning", "An SSD under a brick has used 90 % of its rated endurance."],
   chunks_damaged: ["warning", "A brick has found damaged data, and searches for good copies."],

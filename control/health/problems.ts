@@ -45,7 +45,7 @@ const checks: readonly Check[] = [
   absenceProblems,
   spaceProblems,
   diskProblems,
-  (facts) => classProblems(Object.values(facts.state.bricks)),
+  classProblems,
   brickProblems,
   memoryProblems,
   doubtProblems,

@@ -1,5 +1,6 @@
 import { type ClusterState, isHeld, volumeByUuid } from "../../brick/cluster/cluster-state.ts";
 import { shedsVolumes, takesWork } from "../../brick/cluster/placement/bypass.ts";
+import { leavesHostsToFlash } from "../../brick/cluster/placement/flash.ts";
 import { mirrorOf, uuidsOf } from "../../brick/cluster/records/mirrors.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import { redirectBrick } from "../state/hosts/access.ts";
@@ -8,7 +9,7 @@ import { redirectBrick } from "../state/hosts/access.ts";
  * A command that enters at another brick than its volume's gateway crosses the network once more,
  * and a brick that serves all volumes limits them all. These functions choose the gateways. A
  * volume belongs on its only host's machine, or else at a portal where its hosts are logged in.
- * Among those bricks, it belongs on the one that serves the fewest.
+ * Among those bricks, it belongs on flash, and then on the one that serves the fewest.
  */
 
 /** A host's session with a volume. `isLocal` says that the host runs on that brick's machine. */
@@ -44,6 +45,7 @@ export function servedVolumes(
   const keyed = working
     .filter(({ health }) => health.keysLacking === 0)
     .map(({ number }) => number);
+  const lastChoices = new Set(fit.filter((brick) => leavesHostsToFlash(state, brick)));
   return Object.entries(state.attachments).flatMap(([uuid, held]) => {
     const [volume, mirror] = [volumeByUuid(state, uuid), mirrorOf(state, uuid)];
     const group = mirror === undefined ? [uuid] : uuidsOf(mirror);
@@ -57,7 +59,9 @@ export function servedVolumes(
       able,
     );
     const isFree = own.length === 0 || shedsVolumes(state.bricks[held.brick]!);
-    const homes = nearHosts.length === 0 && isFree ? able : nearHosts;
+    const possible = nearHosts.length === 0 && isFree ? able : nearHosts;
+    const preferred = possible.filter((brick) => !lastChoices.has(brick));
+    const homes = preferred.length > 0 ? preferred : possible;
     const isBusy = mirror !== undefined || volume.restore !== undefined;
     return { uuid, gateway: held.brick, homes, isUsed: own.length > 0, isBusy };
   });

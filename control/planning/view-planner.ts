@@ -11,6 +11,7 @@ import {
   domainsOf,
   spreadOverDomains,
 } from "../../brick/cluster/placement/failure-domain.ts";
+import { isBehindFlash } from "../../brick/cluster/placement/flash.ts";
 import { pinsWithSpace } from "../../brick/cluster/placement/pins.ts";
 import { isExpected, isLasting } from "../../brick/cluster/placement/placement.ts";
 import { isOutOfSpace } from "../../brick/cluster/space/brick-space.ts";
@@ -49,6 +50,8 @@ import {
 const growthShardsMax = 4;
 /** The most primary handovers, to a gateway or for balancing, in one planning round. */
 export const handoversMax = 4;
+/** Spinning disks count this little, so that unused shards are spread evenly over the flash. */
+const behindFlashWeight = 2 ** -24;
 
 /** What the Raft leader knows beyond the cluster state. It may be lost at any time. */
 export interface PlanInput {
@@ -160,8 +163,9 @@ function beginPlanning(state: ClusterState, input: PlanInput): Planning {
     .map((brick) => {
       const { number, capacityBytes } = brick;
       const domain = domainsOf(state).of(number);
+      const weight = capacityBytes * (isBehindFlash(state, number) ? behindFlashWeight : 1);
       // Avoid bricks that are out of space. The `full` flag is not used, because it may flap.
-      return { number, weight: isOutOfSpace(brick) ? 1 : Math.max(1, capacityBytes), domain };
+      return { number, weight: isOutOfSpace(brick) ? 1 : Math.max(1, weight), domain };
     });
   let growing = 0;
   for (const [number, shard] of state.shards.entries()) {

@@ -81,8 +81,8 @@ export const shardPlaceMutants: readonly Mutant[] = [
     {
       name: "small writes fill the two bricks of their shard",
       file: "control/planning/shard-gateways.ts",
-      text: "return isCrowded(brick, this.#usedShare, isHolder ? crowdedHolder : crowdedOther);",
-      instead: "return brick.full;",
+      text: "return isCrowded(brickOf(this.#state, number)!, usedShare, crowd);",
+      instead: "return brickOf(this.#state, number)!.full;",
       scenario: "shards move off overfull bricks, even the gateway, and return once usage is even",
     },
     {

@@ -3,6 +3,7 @@ import {
   isReachable,
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
+import { leavesHostsToFlash } from "../../../brick/cluster/placement/flash.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
@@ -144,13 +145,14 @@ async function awaitFence(admin: Admin, uuid: string, advice = "repeat the call"
 }
 
 /** What a host needs to log in to the volume. */
-export function attachGrantOf({ bricks }: ClusterState, { name, wwn }: VolumeRecord): AttachGrant {
-  const portals = Object.values(bricks)
+export function attachGrantOf(state: ClusterState, { name, wwn }: VolumeRecord): AttachGrant {
+  const portals = Object.values(state.bricks)
     .filter(({ status, spare }) => !spare && !["draining", "failed", "removed"].includes(status))
     .map((brick) => ({
       brick: brick.number,
       machine: brick.machine?.id ?? brick.uuid,
       isUp: isReachable(brick),
+      ...(leavesHostsToFlash(state, brick.number) && { isLastChoice: true }),
       portalAddress: portalAddressOf(brick, undefined),
       apiAddress: brick.apiAddress,
     }));

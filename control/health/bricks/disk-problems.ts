@@ -1,5 +1,16 @@
-import { type BrickRecord, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import {
+  type BrickRecord,
+  isReachable,
+  replicasWanted,
+} from "../../../brick/cluster/cluster-state.ts";
 import { hasBadLinks } from "../../../brick/cluster/placement/bypass.ts";
+import {
+  domainCount,
+  isLasting,
+  numbersOf,
+} from "../../../brick/cluster/placement/failure-domain.ts";
+import { flashBricks } from "../../../brick/cluster/placement/flash.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import type { Brick } from "../../api/resources/cluster-resources.ts";
 import { sickDiskText } from "../../state/bricks/event-rules-bricks.ts";
 import { bricksText, isAre } from "../../state/counted-text.ts";
@@ -95,24 +106,24 @@ function outlookOf(facts: HealthInput, brick: BrickRecord) {
   };
 }
 
-/** Reports data on both flash and spinning disks. A brick of unknown class counts as neither. */
-export function classProblems(
-  bricks: readonly Pick<Brick, "number" | "status" | "spare" | "deviceClass">[],
-): Finding[] {
-  const used = bricks.filter(({ status, spare }) => !spare && ["up", "down"].includes(status));
-  const spinning = used.filter((it) => it.deviceClass === "hdd").map(({ number }) => number);
-  if (spinning.length === 0 || !used.some((it) => it.deviceClass === "ssd")) return [];
+/** Reports flash that cannot keep small writes off the spinning disks. */
+export function classProblems({ state }: HealthInput): Finding[] {
+  const used = Object.values(state.bricks).filter(isLasting);
+  const spinning = numbersOf(used.filter(({ deviceClass }) => deviceClass === "hdd"));
+  if (spinning.length === 0 || !used.some(({ deviceClass }) => deviceClass === "ssd")) return [];
+  const wanted = replicasWanted(state);
+  if (domainCount(state, [...flashBricks(state)]) >= wanted) return [];
   return [
     {
       code: "classes_mixed",
       concerns: { bricks: spinning },
       subject: "cluster",
-      what: `${bricksText(spinning)} ${isAre(spinning.length)} on spinning disks, and others on flash`,
+      what: `${bricksText(spinning)} ${isAre(spinning.length)} on spinning disks, and flash cannot take all map replicas`,
       sinceMs: 0,
-      doing:
-        "placement ignores the class, and a small write waits for its slowest replica, so any volume may run at the speed of spinning disks",
-      advice:
-        "drain the spinning disks if small writes matter; `--device-class` corrects a wrong class",
+      doing: "a small write waits for its slowest replica, and so for a spinning disk",
+      advice: hasFeature(state, "mapsOnFlash")
+        ? `provide flash with enough space in ${wanted} failure domains; \`--device-class\` corrects a wrong class`
+        : "run `endisk upgrade --finish`, after which maps move to flash",
     },
   ];
 }

@@ -6,6 +6,7 @@ import type {
   VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import { takesWork } from "../../../brick/cluster/placement/bypass.ts";
+import { leavesHostsToFlash } from "../../../brick/cluster/placement/flash.ts";
 import { chooseBrick } from "../../../brick/cluster/placement/placement.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import type { InitiatorRecord } from "../../../brick/cluster/records/initiator-records.ts";
@@ -110,7 +111,9 @@ export function redirectBrick(state: ClusterState, self: number, host: string): 
   );
   const isFit = (brick: BrickRecord) =>
     takesWork(brick) && !brick.spare && !closedPortsOf(state, brick.number).includes("portal");
-  return chooseBrick(serving, blake3(Buffer.from(host)), isFit);
+  const fit = serving.some(isFit) ? serving.filter(isFit) : serving;
+  const isPreferred = ({ number }: BrickRecord) => !leavesHostsToFlash(state, number);
+  return chooseBrick(fit, blake3(Buffer.from(host)), isPreferred);
 }
 
 /** The portal address of the `redirectBrick`. */

@@ -9,6 +9,7 @@ import {
 } from "../../../brick/cluster/cluster-state.ts";
 import { lossChecksOf } from "../../../brick/cluster/losses.ts";
 import { spreadOverDomains } from "../../../brick/cluster/placement/failure-domain.ts";
+import { flashFirst, primaryFor } from "../../../brick/cluster/placement/flash.ts";
 import { isLasting } from "../../../brick/cluster/placement/placement.ts";
 import { isOutOfSpace } from "../../../brick/cluster/space/brick-space.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
@@ -63,7 +64,7 @@ export function withShardsFixed(
 ): ClusterState {
   const { isNew, ...used } = volume;
   if (!isNew) return state;
-  const { state: after, shards } = lastingShards(state, volume, gateway);
+  const { state: after, shards } = lastingShards(state, volume, primaryFor(state, gateway, []));
   return { ...after, volumes: { ...after.volumes, [volume.name]: { ...used, shards } } };
 }
 
@@ -127,7 +128,10 @@ function appendSet(state: ClusterState, limit: number, gateway: BrickNumber | nu
   return { state: after, shards };
 }
 
-/** The bricks that can take a replica: the gateway, then those with the fewest backup replicas. */
+/**
+ * The bricks that can take a replica, flash first: the gateway, then those with the fewest backup
+ * replicas.
+ */
 function takersOf(state: ClusterState, gateway: BrickNumber | null): BrickNumber[] {
   const backups = new Map<BrickNumber, number>();
   for (const { members, primary } of state.shards) {
@@ -137,9 +141,10 @@ function takersOf(state: ClusterState, gateway: BrickNumber | null): BrickNumber
   }
   const loadOf = ({ number, capacityBytes }: BrickRecord) =>
     number === gateway ? 0 : ((backups.get(number) ?? 0) + 1) / Math.max(1, capacityBytes);
-  return Object.values(state.bricks)
+  const takers = Object.values(state.bricks)
     .filter((brick) => brick.status === "up" && !brick.spare && !isOutOfSpace(brick))
     .filter(({ isBypassed }) => !isBypassed)
     .sort((a, b) => loadOf(a) - loadOf(b) || a.number - b.number)
     .map(({ number }) => number);
+  return flashFirst(state, takers, []);
 }

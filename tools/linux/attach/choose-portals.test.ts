@@ -2,12 +2,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { choosePortals } from "./choose-portals.ts";
 
-/** `hosts` has the address of each brick's machine; "!" marks a brick that is down. */
+/** `hosts` has the address of each brick's machine; "!" means down, and "-" a last choice. */
 function chosen(hosts: string[], place = {}, wwn = "6".repeat(32)): string[] {
   const portals = hosts.map((text, at) => {
-    const machine = text.replace("!", "");
+    const machine = text.replace(/[!-]/g, "");
     const addresses = { portalAddress: `${machine}:${3260 + at}`, apiAddress: `${machine}:3280` };
-    return { brick: at + 1, machine, isUp: machine === text, ...addresses };
+    const marks = { isUp: !text.includes("!"), isLastChoice: text.includes("-") };
+    return { brick: at + 1, machine, ...marks, ...addresses };
   });
   const where = { ownAddresses: [], isClusterHere: false, used: [], ...place };
   const choice = choosePortals({ target: "", wwn, portals }, where);
@@ -35,6 +36,13 @@ test("the host's own machine comes first, bricks that are down last, and portals
     assert.ok(!portals.includes("b:3261"));
     const again = chosen(hosts, { used: ["a:3260", "b:3261", "gone:3260"] }, wwn);
     assert.deepEqual(again.slice(0, 2), ["a:3260", "b:3261"]);
+  }
+});
+
+test("flash comes before spinning disks, but after the host's own machine and bricks that are up", () => {
+  for (const wwn of wwns) {
+    const portals = chosen(["-a", "-b", "b", "-c", "!c"], { ownAddresses: ["a"] }, wwn);
+    assert.deepEqual(portals, ["a:3260", "b:3262", "c:3263"]);
   }
 });
 

@@ -17,8 +17,8 @@ interface HostPlace {
 
 /**
  * Chooses the portals of a volume, best first. Each is on another machine, as far as there are
- * machines. Those in use stay, then come the host's own machine and the bricks that are up. The
- * rest of the order depends on the volume, so that volumes spread over all bricks.
+ * machines. Those in use stay, then come the host's own machine, the bricks that are up, and those
+ * on flash. The rest of the order depends on the volume, so that volumes spread over the bricks.
  */
 export function choosePortals({ wwn, portals }: AttachGrant, place: HostPlace): GrantedPortal[] {
   const hostOf = ({ portalAddress }: GrantedPortal) => parseAddress(portalAddress).host;
@@ -27,6 +27,7 @@ export function choosePortals({ wwn, portals }: AttachGrant, place: HostPlace): 
       place.used.includes(portal.portalAddress),
       place.ownAddresses.includes(hostOf(portal)),
       portal.isUp,
+      !portal.isLastChoice,
     ];
     const spread = createHash("sha256").update(`${wwn} ${portal.brick}`).digest("hex");
     return wishes.map((isMet) => (isMet ? 0 : 1)).join("") + spread;

@@ -4,7 +4,6 @@ import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../../brick/rpc/address.ts";
 import { blockedAmong } from "../../../../control/api/blocked-ports-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../../control/api/join-token.ts";
-import { classProblems } from "../../../../control/health/bricks/disk-problems.ts";
 import { counted } from "../../../../control/state/counted-text.ts";
 import { isLoopback } from "../../../../control/state/hosts/access.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
@@ -366,15 +365,16 @@ async function sayResult(folders: readonly string[]): Promise<void> {
   const data = folders[0]!;
   const { api, witness } = readIdentity(data)!;
   const { host, port } = parseAddress(api);
-  const listed = await ask({ data }, "GET /v1/bricks");
-  const items = listed.items.filter(({ status }) => status !== "removed");
+  const { bricks, health } = await ask({ data }, "GET /v1/status");
+  const items = bricks.filter(({ status }) => status !== "removed");
   const machines = new Set(items.map(({ machine }) => machine)).size;
   const here = witness
     ? "The witness runs"
     : `${counted(folders.length, "brick")} ${folders.length === 1 ? "runs" : "run"}`;
   const cluster = `${counted(items.length, "brick")} on ${counted(machines, "machine")}`;
   sayLine(`${here} at ${host}. The cluster has ${cluster}.`);
-  for (const { what, doing } of classProblems(items)) sayNote(`${what}: ${doing}`);
+  const mixed = health.problems.find(({ code }) => code === "classes_mixed");
+  if (mixed !== undefined) sayNote(`${mixed.what}: ${mixed.doing}`);
   if (machines === 2) sayLine("To survive the loss of a machine, add a third one, or a witness.");
   if (machines > 2) sayLine("Next: endisk volume create NAME --size SIZE");
   if (machines > 1) return;

@@ -1,0 +1,85 @@
+import { hasFeature } from "../../rpc/feature-level.ts";
+import type { BrickNumber } from "../../sizes.ts";
+import type { BrickRecord, ClusterState } from "../cluster-state.ts";
+import { isOutOfSpace } from "../space/brick-space.ts";
+import { domainsOf, isLasting } from "./failure-domain.ts";
+import { shareMachine } from "./machines.ts";
+
+/**
+ * A small write lies in the logs of its shard's replicas, and waits for the slowest of them. So in
+ * a cluster with both flash and spinning disks, maps go to flash, and gateways and portals join
+ * them there. This file says which bricks are preferred. Its callers put failure domains first.
+ *
+ * The preference ignores whether a brick is up, so a reboot moves nothing. Flash that has reached
+ * its capacity keeps its replicas, since a spinning disk would be no faster. Small writes then go
+ * to other bricks as chunks.
+ */
+
+/** A map takes about this share of its data. Less flash would fill up with the maps alone. */
+const flashShareMin = 1 / 1024;
+
+const none: ReadonlySet<BrickNumber> = new Set();
+/** Cached by the state's immutable `bricks` table, because every shard's plan needs it. */
+const known = new WeakMap<ClusterState["bricks"], ReadonlySet<BrickNumber>>();
+
+/** The preferred bricks. There are none unless some brick is known to be on a spinning disk. */
+export function flashBricks(state: ClusterState): ReadonlySet<BrickNumber> {
+  // Older builds would choose other replicas for a new shard, and move these back when they lead.
+  if (!hasFeature(state, "mapsOnFlash")) return none;
+  return known.getOrInsertComputed(state.bricks, findFlash);
+}
+
+function findFlash(bricks: ClusterState["bricks"]): ReadonlySet<BrickNumber> {
+  const lasting = Object.values(bricks).filter(isLasting);
+  const flash = lasting.filter(({ deviceClass }) => deviceClass === "ssd");
+  const bytesOf = (some: BrickRecord[]) => some.reduce((sum, it) => sum + it.capacityBytes, 0);
+  if (!lasting.some(({ deviceClass }) => deviceClass === "hdd")) return none;
+  if (bytesOf(flash) < flashShareMin * bytesOf(lasting)) return none;
+  return new Set(flash.filter((brick) => !isOutOfSpace(brick)).map(({ number }) => number));
+}
+
+/** Whether the cluster prefers other bricks to this one. */
+export function isBehindFlash(state: ClusterState, brick: BrickNumber): boolean {
+  const flash = flashBricks(state);
+  return flash.size > 0 && !flash.has(brick);
+}
+
+/** Stably puts flash first for a shard that has replicas on `holders`. */
+export function flashFirst(
+  state: ClusterState,
+  order: readonly BrickNumber[],
+  holders: readonly BrickNumber[],
+): BrickNumber[] {
+  const flash = flashFor(state, holders);
+  return order.toSorted((a, b) => Number(flash.includes(b)) - Number(flash.includes(a)));
+}
+
+/** The brick that should lead a gateway's shard: its own, unless flash on its machine is better. */
+export function primaryFor(
+  state: ClusterState,
+  gateway: BrickNumber,
+  holders: readonly BrickNumber[],
+): BrickNumber {
+  if (!isBehindFlash(state, gateway)) return gateway;
+  const beside = flashFor(state, holders).filter((brick) => shareMachine(state, gateway, brick));
+  return beside.find((brick) => holders.includes(brick)) ?? beside[0] ?? gateway;
+}
+
+/**
+ * Whether the brick is the last choice as a gateway or portal. These carry large reads and writes
+ * too, and a few machines with flash must not carry those of all the others.
+ */
+export function leavesHostsToFlash(state: ClusterState, brick: BrickNumber): boolean {
+  if (!isBehindFlash(state, brick)) return false;
+  const [, machineOf] = domainsOf(state).levels;
+  const lasting = Object.values(state.bricks).filter(isLasting);
+  const machines = new Set(lasting.map(({ number }) => machineOf(number)));
+  const withFlash = new Set(flashBricks(state).values().map(machineOf));
+  return withFlash.has(machineOf(brick)) || 2 * withFlash.size >= machines.size;
+}
+
+/** A full brick keeps its replicas, but gets no further one for being flash. */
+function flashFor(state: ClusterState, holders: readonly BrickNumber[]): BrickNumber[] {
+  const mayHold = (brick: BrickNumber) => holders.includes(brick) || !state.bricks[brick]!.full;
+  return [...flashBricks(state)].filter(mayHold);
+}
