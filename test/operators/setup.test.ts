@@ -95,6 +95,7 @@ test("wrong folders and options are refused before anything changes", async () =
 test("the first machine creates the cluster, and a second call changes nothing", async () => {
   const text = await succeeds(a, "/srv/disk1 /srv/disk-2");
   assert.match(text, /^Created a new cluster/m);
+  assert.match(text, /speed +a flush in \/srv\/disk1 takes .* of large writes/s);
   assert.match(text, /^2 bricks run at 10.0.0.1\./m);
   assert.match(text, /https:\/\/10.0.0.1:3280\//);
   assert.doesNotMatch(text, /endisk-recovery-/);

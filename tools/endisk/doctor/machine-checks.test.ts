@@ -51,6 +51,7 @@ function faults(folders: FolderFacts[], changed: Partial<MachineFacts> = {}): st
     fstabPoints,
     unitPoints: [],
     folders,
+    links: [],
     ...changed,
   });
   return findingsText(findings.filter(({ severity }) => severity !== "ok")).replace(/\s+/g, " ");

@@ -6,6 +6,7 @@ import { liesIn, type Mount, type WholeDisk } from "../../linux/mounts.ts";
 import { shellWord } from "../runtime/program-path-io.ts";
 import { lackOf, type Machine } from "../server/machine-needs.ts";
 import { error, type Finding, ok, warning } from "./findings.ts";
+import { judgeFlush, judgeLinks, type LinkFacts } from "./speed-checks.ts";
 
 /** Judges whether a machine and its folders are fit for bricks. */
 
@@ -34,13 +35,12 @@ export interface MachineFacts {
   readonly fstabPoints: readonly string[];
   readonly unitPoints: readonly string[];
   readonly folders: readonly FolderFacts[];
+  readonly links: readonly LinkFacts[];
 }
 
 export const hugePagesPath = "/sys/kernel/mm/transparent_hugepage/enabled";
 /** With fewer, the limit of open files caps a portal's connections (iscsi/session). */
 const openFilesMin = 4096;
-/** One turn of a disk with 5400 rpm takes 11 ms, and a sync should need no more than three. */
-const syncMsMax = 35;
 const memoryTypes = ["tmpfs", "ramfs", "devtmpfs"];
 const networkTypes = /^(?:nfs4?|cifs|smb3|ceph|9p|fuse\.(?:sshfs|glusterfs|s3fs|rclone))$/;
 
@@ -51,6 +51,7 @@ export function judgeMachine(facts: MachineFacts): Finding[] {
     ...judgeSettings(facts),
     ...facts.folders.flatMap((folder) => judgeFolder(folder, facts)),
     ...judgeSharedDisks(facts.folders),
+    ...judgeLinks(facts.links),
   ];
 }
 
@@ -108,7 +109,8 @@ function judgeFolder(folder: FolderFacts, facts: MachineFacts): Finding[] {
     const text = `${path}: /etc/fstab names a disk for ${absent}, but it is not mounted`;
     return [error("folder", text, `mount ${shellWord(absent)}`)];
   }
-  return [judgePlace(folder, facts), judgeWrites(folder)];
+  const speed = "ms" in folder.sync ? [judgeFlush(path, folder.sync.ms)] : [];
+  return [judgePlace(folder, facts), judgeWrites(folder), ...speed];
 }
 
 function judgePlace({ path, mount, disks }: FolderFacts, facts: MachineFacts): Finding {
@@ -169,10 +171,7 @@ function judgeWrites({ path, mount, freeBytes, sync }: FolderFacts): Finding {
     const text = `${path} has only ${free}, so a brick takes no new data`;
     return error("writes", text, `du -xhd1 ${point}  # free some space`);
   }
-  const text = `${path} has ${free}, and a sync takes ${sync.ms.toFixed(1)} ms`;
-  if (sync.ms <= syncMsMax) return ok("writes", text);
-  const remedy = "iostat -x 1  # if nothing else keeps the disk busy, use a faster one";
-  return warning("writes", `${text}, for which every write waits`, remedy);
+  return ok("writes", `${path} has ${free}`);
 }
 
 function judgeSharedDisks(folders: readonly FolderFacts[]): Finding[] {

@@ -4,11 +4,13 @@ import { realPathOf } from "../../linux/disks-io.ts";
 import { mountPointsIn } from "../../linux/mounts.ts";
 import { namesAt, textAt } from "../../linux/optional-files-io.ts";
 import { runProgram } from "../../linux/run-program-io.ts";
+import { outerHosts } from "../command-line/options.ts";
 import { openFilesMax } from "../runtime/open-files-io.ts";
 import { lackOf } from "../server/machine-needs.ts";
 import { thisMachine } from "../server/machine-needs-io.ts";
 import type { Finding } from "./findings.ts";
 import { folderFacts } from "./folder-io.ts";
+import { linkFacts } from "./links-io.ts";
 import { hugePagesPath, judgeMachine } from "./machine-checks.ts";
 
 const unitsFolder = "/etc/systemd/system";
@@ -21,6 +23,7 @@ const clockAnswerMsMax = 3000;
 export async function examineMachine(folders: readonly string[]): Promise<Finding[]> {
   const processor = thisMachine();
   const mountUnits = namesAt(unitsFolder).filter((name) => name.endsWith(".mount"));
+  const devices = new Set(outerHosts().map(({ device }) => device));
   return judgeMachine({
     processor,
     // A library that needs a newer processor would kill this process.
@@ -34,6 +37,7 @@ export async function examineMachine(folders: readonly string[]): Promise<Findin
       (name) => /^Where=(.+)/m.exec(textAt(join(unitsFolder, name)))?.[1] ?? [],
     ),
     folders: folders.map(folderFacts),
+    links: [...devices].map((device) => linkFacts(device)),
   });
 }
 

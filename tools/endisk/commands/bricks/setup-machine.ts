@@ -25,6 +25,7 @@ import {
 } from "../../data-folder/brick-identity-io.ts";
 import { findingsText } from "../../doctor/findings.ts";
 import { examineMachine } from "../../doctor/machine-io.ts";
+import { speedCheck } from "../../doctor/speed-checks.ts";
 import { recoveryKeyNotice } from "../../keys/recovery-key-io.ts";
 import { pidFileHolder, pidFileIn, takePidFile } from "../../server/pid-file-io.ts";
 import { requireSpace } from "../../server/start-space-io.ts";
@@ -220,7 +221,8 @@ async function requireFitMachine(folders: readonly string[], { witness }: SetupO
   const findings = await examineMachine(folders);
   // A witness stores next to nothing, so advice about its disk would only confuse.
   const shown = findings.filter(
-    ({ severity }) => severity === "error" || (severity === "warning" && !witness),
+    ({ severity, check }) =>
+      severity === "error" || (!witness && (severity === "warning" || check === speedCheck)),
   );
   if (shown.length > 0) sayLine(findingsText(shown), process.stderr);
   if (shown.some(({ severity }) => severity === "error")) {
