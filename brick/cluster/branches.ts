@@ -9,6 +9,8 @@ import {
   type VolumeRecord,
 } from "./cluster-state.ts";
 import { mergedGeneration } from "./flattening.ts";
+import { sharedClass } from "./placement/device-classes.ts";
+import type { ClassPreference } from "./records/class-preference.ts";
 import { backedUpGeneration, type GrainRange, unrestoredGrains } from "./records/restore.ts";
 import { lineSummary } from "./recovery-points.ts";
 
@@ -29,8 +31,8 @@ export interface PinnedCopy {
 /** How cold data should be stored. The fields are those of a volume. */
 export type ColdForm = Pick<VolumeRecord, "dataFragments" | "compress" | "coldAtMs">;
 
-/** How many copies are wanted, and how many all data have. They differ while copies are raised. */
-export type Copies = Required<Pick<VolumeRecord, "copies" | "copiesMade">>;
+/** How many copies are wanted and where, and how many all data have. That is fewer in a raise. */
+export type Copies = Required<Pick<VolumeRecord, "copies" | "copiesMade">> & ClassPreference;
 
 /** How many copies all data of the volume have been given. Lost bricks are not subtracted. */
 export function copiesMadeOf(volume: VolumeRecord): number {
@@ -107,16 +109,14 @@ export class Branches {
    * counts for all, because it may have snapshots that are too new for `state`.
    */
   copiesBetween(state: ClusterState, branch: number, after: number, upTo: number): Copies | null {
-    let copies = 0;
-    let copiesMade = 0;
+    let most: Copies | null = null;
     for (const { demands } of this.#find(state, branch)) {
       for (const demand of demands) {
         if (demand.generations !== null && !hasBetween(demand.generations, after, upTo)) continue;
-        copies = Math.max(copies, demand.copies);
-        copiesMade = Math.max(copiesMade, demand.copiesMade);
+        most = sharedCopies(most ?? demand, demand);
       }
     }
-    return copies === 0 ? null : { copies, copiesMade };
+    return most?.copies ? most : null;
   }
 
   /** The form that the branch's cold data should have. Null if `state` knows of no reader. */
@@ -356,9 +356,21 @@ function asReader(volume: VolumeRecord): Reader {
 function redundancyOf(volume: VolumeRecord | undefined): Omit<Reader, "points"> {
   if (volume === undefined) return { copies: 0, copiesMade: 0, form: {} };
   const { uuid, copies, pin } = volume;
-  const copiesMade = copiesMadeOf(volume);
+  const wanted = sharedCopies({ copies, copiesMade: copiesMadeOf(volume) }, volume);
   const form = sharedForm(volume, volume);
-  return { copies, copiesMade, form, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
+  return { ...wanted, form, ...(pin !== undefined && { pin: { uuid, brick: pin } }) };
+}
+
+/** Data that two readers share get the most copies, and move if either reader's do. */
+function sharedCopies(a: Copies, b: Partial<Copies>): Copies {
+  const deviceClass = sharedClass(a.deviceClass, b.deviceClass);
+  const classMove = a.classMove ?? b.classMove;
+  return {
+    copies: Math.max(a.copies, b.copies ?? 0),
+    copiesMade: Math.max(a.copiesMade, b.copiesMade ?? 0),
+    ...(deviceClass && { deviceClass }),
+    ...(classMove && { classMove }),
+  };
 }
 
 /** Data that two readers share get the smaller k, and are compressed only if both want that. */
@@ -522,16 +534,14 @@ function summary(branch: number, readers: readonly Reader[]): BranchReaders {
 }
 
 function demandsIn(branch: number, readers: readonly Reader[]): BranchReaders["demands"] {
-  const alike = Map.groupBy(
-    readers,
-    ({ copies, copiesMade }) => copies * copiesUnknown + copiesMade,
-  );
+  const keyOf = (it: Reader) => `${it.copies} ${it.copiesMade} ${it.deviceClass} ${it.classMove}`;
+  const alike = Map.groupBy(readers, keyOf);
   return [...alike.values()].map((some) => {
-    const { copies, copiesMade } = some[0]!;
+    const wanted = sharedCopies(some[0]!, {});
     const isOwn = some.some(({ points }) => points[0]!.branch === branch);
-    if (isOwn) return { copies, copiesMade, generations: null };
+    if (isOwn) return { ...wanted, generations: null };
     const read = some.map(({ points }) => points.find((at) => at.branch === branch)!.generation);
-    return { copies, copiesMade, generations: ascending(new Set(read)) };
+    return { ...wanted, generations: ascending(new Set(read)) };
   });
 }
 

@@ -11,6 +11,7 @@ import type {
   GivenUpRecord,
   RepositoryRecord,
 } from "./records/backups.ts";
+import type { ClassPreference } from "./records/class-preference.ts";
 import type { FallbackFields } from "./records/fallback.ts";
 import type { GcRecord, SpaceFreedRecord } from "./records/gc-records.ts";
 import type {
@@ -271,7 +272,7 @@ export function tombstonesSince(
   return awaited.find((replica) => replica.brick === brick)?.view ?? chain[0]?.view ?? view;
 }
 
-export interface VolumeRecord extends Owned {
+export interface VolumeRecord extends Owned, ClassPreference {
   readonly name: string;
   /** The volume's name before its last rename. Absent if it was never renamed. */
   readonly formerName?: string;
@@ -312,10 +313,7 @@ export interface VolumeRecord extends Owned {
   readonly isNew?: true;
   /** Starts at 1 and increases with each snapshot. */
   readonly generation: number;
-  /**
-   * The ancestors that supply data never written to this volume, nearest first. Empty unless the
-   * volume is a clone, was rolled back or was restored from a backup.
-   */
+  /** After a clone, rollback or restore: the ancestors that supply other data, nearest first. */
   readonly origins: readonly Point[];
   /** Present while the volume is still being restored from a backup. */
   readonly restore?: RestoreRecord;

@@ -1,6 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import type { ColdForm } from "./branches.ts";
 import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
+import type { Wanted } from "./placement/device-classes.ts";
 import { domainsOf, isLasting } from "./placement/failure-domain.ts";
 import { isOpenForUpkeep, lastingPlacement, stays } from "./placement/placement.ts";
 import { freeBytesOf } from "./space/brick-space.ts";
@@ -87,14 +88,17 @@ export function mayTakeFragment(
  */
 export function fragmentBricks(
   state: ClusterState,
-  code: Code,
+  code: Code & Wanted,
   key: Buffer,
   holders: readonly BrickNumber[] = [],
   canTake = (brick: BrickNumber) => isOpenForUpkeep(brickOf(state, brick)!),
   near = holders,
 ): BrickNumber[] {
   const width = widthOf(code);
-  const order = lastingPlacement(state, width).orderNear(key, near);
+  const order = lastingPlacement(state, { copies: width, deviceClass: code.deviceClass }).orderNear(
+    key,
+    near,
+  );
   const chosen = Array.from({ length: width }, (_, at) =>
     stays(state, holders[at] ?? 0) ? holders[at]! : 0,
   );

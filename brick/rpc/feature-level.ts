@@ -46,6 +46,7 @@ const levelOf = {
   recipes: 2,
   passedOnCopies: 2,
   writeRounds: 2,
+  deviceClasses: 2,
 } as const;
 
 export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {

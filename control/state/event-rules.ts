@@ -210,6 +210,10 @@ function changedVolume(old: VolumeRecord, volume: VolumeRecord): EventDraft[] {
     const text = `volume ${name} resized from ${exactSizeText(old.sizeBytes)} to ${exactSizeText(volume.sizeBytes)}`;
     events.push(onVolume(volume, "volume_resized", text));
   }
+  if (old.deviceClass !== volume.deviceClass) {
+    const text = `volume ${name} prefers ${volume.deviceClass ?? "no device class"} (before: ${old.deviceClass ?? "none"})`;
+    events.push(onVolume(volume, "volume_protected", text));
+  }
   if (
     protectionName(old) !== protectionName(volume) &&
     [old, volume].some(({ dataFragments, compress }) => dataFragments ?? compress)

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { deviceClasses } from "../../brick/cluster/brick-reports.ts";
 import { bytesPerSecondMin, iopsMin } from "../../brick/cluster/records/io-limits.ts";
 import { splitLabel } from "../../brick/cluster/records/labels.ts";
 import { codeNames } from "../../brick/cluster/volume-codes.ts";
@@ -184,6 +185,17 @@ export function wrongCopies(copies: number): string | null {
 export const codeSetting = z.enum([...codeNames, "off"], {
   error: `must be ${codeNames.join(", ")} or off`,
 });
+
+export const classNames = [...deviceClasses, "none"] as const;
+
+/** A volume's preferred device class as people give it, in any case. */
+export const classSetting = z.preprocess(
+  (given: string) => (typeof given === "string" ? given.toLowerCase() : given),
+  z.enum(classNames, {
+    error: ({ input }) =>
+      `must be ssd (any flash), hdd or none; there is no class ${String(input).slice(0, 32)}`,
+  }),
+);
 
 /** It is strict, because a mistyped condition would select all volumes. */
 export const volumeSelector = z.strictObject({

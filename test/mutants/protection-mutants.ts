@@ -33,7 +33,7 @@ export const protectionMutants: readonly Mutant[] = [
     {
       name: "redundancy: only known snapshots keep a volume's copies",
       file: "brick/cluster/branches.ts",
-      text: "if (isOwn) return { copies, copiesMade, generations: null };",
+      text: "if (isOwn) return { ...wanted, generations: null };",
       instead: "",
       scenario:
         "a clone's copies count for the version that it reads, and a volume's for all of its own",

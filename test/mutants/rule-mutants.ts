@@ -393,7 +393,7 @@ const compacting = inFile("test/sim/upkeep/compaction.test.ts", [
   {
     name: "a rewritten chunk is on one brick",
     file: "brick/upkeep/rewrite/new-chunks.ts",
-    text: "const wanted = { copies, degradedWrites: false };",
+    text: "const wanted = { copies, deviceClass, degradedWrites: false };",
     instead: "const wanted = { copies: 1, degradedWrites: false };",
     scenario: "a compacted chunk is mapped only once all its copies are stored",
   },

@@ -58,7 +58,9 @@ function fill({ sizes, copies, gateway = null, domains, usedShares }: Filling): 
   let together = 0;
   for (let written = 0; ; written += 1) {
     const placement =
-      gateway === null ? writePlacement(state, copies) : localCopyPlacement(state, copies, gateway);
+      gateway === null
+        ? writePlacement(state, { copies })
+        : localCopyPlacement(state, { copies }, gateway);
     const order = placement.orderNear(prng.fill(key)).map((number) => bricks[number - 1]!);
     const takers = order.filter((brick) => brick.usedBytes < brick.capacityBytes).slice(0, copies);
     if (takers.length < copies) {

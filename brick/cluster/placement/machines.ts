@@ -57,14 +57,14 @@ export function shareMachine({ bricks }: ClusterState, a: BrickNumber, b: BrickN
 }
 
 /**
- * Siblings serve a gateway as well as its own brick does: they are on its machine, and of its
- * device class. A cluster on one machine has none, since they would save no link there.
+ * A gateway's siblings are the bricks on its machine. A cluster on one machine has none, since they
+ * would save no link there.
  */
 export function areSiblings(state: ClusterState, a: BrickNumber, b: BrickNumber): boolean {
   if (a === b) return true;
   if (!shareMachine(state, a, b)) return false;
   const { of } = domainsOf(state);
-  return of(a) === of(b) && state.bricks[a]!.deviceClass === state.bricks[b]!.deviceClass;
+  return of(a) === of(b);
 }
 
 /** The display name of the brick's machine, or "" if unknown. Duplicate names get an address. */

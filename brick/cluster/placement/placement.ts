@@ -8,6 +8,7 @@ import {
   paceOf,
   writableBytesOf,
 } from "../space/brick-space.ts";
+import { byClassRank, classRankOf, classUsedShare, type Wanted } from "./device-classes.ts";
 import {
   apartFirst,
   type DomainOf,
@@ -24,7 +25,7 @@ export { isLasting };
 
 /**
  * Thresholds for avoiding a brick that is fuller than the rest. Its utilisation must exceed
- * `least`, below which imbalance does no harm, and exceed the cluster's utilisation by `above`.
+ * `least`, below which imbalance does no harm, and exceed that of its device class by `above`.
  */
 export interface Crowd {
   readonly least: number;
@@ -37,8 +38,8 @@ const crowdedGateway: Crowd = { least: 1 / 2, above: 1 / 8, aboveFree: 1 / 8 };
 /** The same, compared with the bricks of its own failure domain; see `isAheadInLargeDomain`. */
 const crowdedInDomain: Crowd = { least: 0, above: 1 / 32 };
 
-/** The number of copies assumed when a chunk's volume is unknown. */
-const copiesUsual = 2;
+/** What is assumed when a chunk's volume is unknown. */
+const usual: Wanted = { copies: 2 };
 
 /** The bricks of one chunk are among this many neighbours on the ring; see `orderNear`. */
 const windowBricks = 16;
@@ -50,7 +51,9 @@ interface Candidate {
   readonly domain: string;
   /** The brick sorts after all others, whatever the key. */
   readonly last: boolean;
-  /** The brick sorts before all others, whatever the key. */
+  /** A lower `classRankOf` sorts first, whatever the key. Failure domains matter more. */
+  readonly rank: number;
+  /** The brick sorts before all others of its rank, whatever the key. */
   readonly first: boolean;
   readonly seed: number;
   score: number;
@@ -67,25 +70,32 @@ export class Placement {
   readonly #candidates: Candidate[];
   readonly #ring: readonly Candidate[];
   readonly #domainCount: number;
-  readonly #someLast: boolean;
+  /** Whether the key alone does not decide the order. */
+  readonly #isRanked: boolean;
   readonly #machineOf: ((candidate: Candidate) => string) | undefined;
 
   constructor(
-    bricks: readonly { number: BrickNumber; weight: number; domain: string; last?: boolean }[],
+    bricks: readonly {
+      number: BrickNumber;
+      weight: number;
+      domain: string;
+      last?: boolean;
+      rank?: number;
+    }[],
     first: BrickNumber | null = null,
     machineOf?: DomainOf,
   ) {
     this.#machineOf = machineOf && (({ number }) => machineOf(number));
-    this.#candidates = bricks.map(({ number, weight, domain, last = false }) => {
+    this.#candidates = bricks.map(({ number, weight, domain, last = false, rank = 0 }) => {
       assert(weight > 0);
       const seed = Math.imul(number, 0x9e3779b1) >>> 0;
       const known = { number, weight, domain: failureDomain(number, domain), seed };
-      return { ...known, last, first: number === first, score: 0 };
+      return { ...known, last, rank, first: number === first, score: 0 };
     });
     this.#ring = this.#candidates.toSorted((a, b) => ringPlaceOf(a.number) - ringPlaceOf(b.number));
     this.bricks = this.#ring.map(numberOf);
     this.#domainCount = new Set(this.#candidates.map(domainOf)).size;
-    this.#someLast = this.#candidates.some(({ last }) => last);
+    this.#isRanked = this.#candidates.some(({ last, rank }) => last || rank > 0);
   }
 
   get size(): number {
@@ -103,7 +113,7 @@ export class Placement {
    */
   order(key: Buffer): BrickNumber[] {
     this.#score(key);
-    return this.#spread(this.#candidates.sort(this.#someLast ? compareLast : compareScores));
+    return this.#spread(this.#candidates.sort(this.#isRanked ? compareAll : compareScores));
   }
 
   /**
@@ -115,14 +125,14 @@ export class Placement {
   orderNear(key: Buffer, holders: readonly BrickNumber[] = []): BrickNumber[] {
     if (this.size <= windowBricks) return this.order(key);
     this.#score(key);
-    const best = this.#ring.reduce((a, b) => (compareLast(a, b) < 0 ? a : b));
+    const best = this.#ring.reduce((a, b) => (compareAll(a, b) < 0 ? a : b));
     const place = earliestPlace(holders) ?? ringPlaceOf(best.number);
     const start = this.#ring.findIndex(({ number }) => ringPlaceOf(number) >= place);
     const ring =
       start < 0 ? this.#ring : [...this.#ring.slice(start), ...this.#ring.slice(0, start)];
     const window = ring.filter(({ first }, at) => first || at < windowBricks).sort(compareScores);
     const beyond = ring.filter(({ first }, at) => !first && at >= windowBricks);
-    return this.#spread([...window, ...beyond].sort(compareLastOnly));
+    return this.#spread([...window, ...beyond].sort(compareRanks));
   }
 
   #score(key: Buffer): void {
@@ -136,12 +146,12 @@ export class Placement {
   #spread(candidates: readonly Candidate[]): BrickNumber[] {
     if (this.#domainCount === candidates.length) return candidates.map(numberOf);
     const apart = apartFirst(candidates, domainOf, this.#machineOf);
-    return (this.#someLast ? apart.sort(compareLastOnly) : apart).map(numberOf);
+    return (this.#isRanked ? apart.sort(compareLastOnly) : apart).map(numberOf);
   }
 
   /** The first `count` bricks of `order`. Among hundreds of bricks this avoids most of the work. */
   firstOfOrder(key: Buffer, count: number): BrickNumber[] {
-    if (this.#someLast || this.#domainCount < this.size) return this.order(key).slice(0, count);
+    if (this.#isRanked || this.#domainCount < this.size) return this.order(key).slice(0, count);
     const first = key.readUInt32BE(0);
     const second = key.readUInt32BE(4);
     const best: Candidate[] = [];
@@ -169,12 +179,11 @@ export class Placement {
  */
 export function repairPlacement(
   state: ClusterState,
-  copies: number,
+  wanted: Wanted,
   first: BrickNumber | null = null,
 ): Placement {
-  return cached(state, `repair ${copies} ${first}`, () =>
-    placementOf(state, {
-      copies,
+  return cached(state, `repair ${first}`, wanted, () =>
+    placementOf(state, wanted, {
       eligible: takesNew,
       spaceOf: freeBytesOf,
       comesLast: isBypassed,
@@ -227,13 +236,12 @@ function canTake(brick: BrickRecord): boolean {
  */
 export function writePlacement(
   state: ClusterState,
-  copies: number,
+  wanted: Wanted,
   first: BrickNumber | null = null,
 ): Placement {
   const isDraining = ({ status }: BrickRecord) => status === "draining";
-  return cached(state, `write ${copies} ${first}`, () =>
-    placementOf(state, {
-      copies,
+  return cached(state, `write ${first}`, wanted, () =>
+    placementOf(state, wanted, {
       eligible: (brick) => takesNew(brick) || (isDraining(brick) && canTake(brick)),
       spaceOf: writableBytesOf,
       comesLast: (brick) => isDraining(brick) || isBypassed(brick),
@@ -248,32 +256,41 @@ export function writePlacement(
  */
 export function localCopyPlacement(
   state: ClusterState,
-  copies: number,
+  wanted: Wanted,
   gateway: BrickNumber,
 ): Placement {
-  return cached(state, `local copy ${copies} ${gateway}`, () => {
+  return cached(state, `local copy ${gateway}`, wanted, () => {
     const brick = brickOf(state, gateway);
-    const isFirst = brick !== undefined && takesLocalCopies(state, brick, copies);
-    return writePlacement(state, copies, isFirst ? gateway : null);
+    const isFirst = brick !== undefined && takesLocalCopies(state, brick, wanted.copies);
+    return writePlacement(state, wanted, isFirst ? gateway : null);
   });
 }
 
-/** The brick for a chunk's local copy. The gateway's and its siblings share them by free space. */
+/**
+ * The brick for a chunk's local copy. Those on the gateway's machine that suit it best share them
+ * by free space. If several classes suit alike, the gateway's own goes first.
+ */
 export function localBrickFor(
   state: ClusterState,
-  copies: number,
+  wanted: Wanted,
   gateway: BrickNumber,
   key: Buffer,
 ): BrickNumber {
-  const siblings = cached(state, `siblings ${copies} ${gateway}`, () =>
-    placementOf(state, {
-      copies: 1,
-      eligible: (brick) =>
-        areSiblings(state, gateway, brick.number) &&
-        !isBypassed(brick) &&
-        takesLocalCopies(state, brick, copies),
-      spaceOf: writableBytesOf,
-    }),
+  const siblings = cached(state, `siblings ${gateway}`, wanted, () =>
+    placementOf(
+      state,
+      { ...wanted, copies: 1 },
+      {
+        eligible: (brick) =>
+          areSiblings(state, gateway, brick.number) &&
+          !isBypassed(brick) &&
+          takesLocalCopies(state, brick, wanted.copies),
+        spaceOf: writableBytesOf,
+        rankOf: (brick) =>
+          2 * classRankOf(state, wanted.deviceClass, brick.number) +
+          Number(brick.deviceClass !== brickOf(state, gateway)?.deviceClass),
+      },
+    ),
   );
   return (siblings.size > 1 ? siblings.order(key) : siblings.bricks)[0] ?? gateway;
 }
@@ -283,7 +300,7 @@ function takesLocalCopies(state: ClusterState, brick: BrickRecord, copies: numbe
   return (
     takesNew(brick) &&
     paceOf(brick) === "free" &&
-    !isCrowded(brick, clusterUsedShare(state), crowdedGateway) &&
+    !isCrowded(brick, classUsedShare(state, brick), crowdedGateway) &&
     !isAheadInLargeDomain(state, brick, copies)
   );
 }
@@ -297,7 +314,8 @@ function isAheadInLargeDomain(state: ClusterState, brick: BrickRecord, copies: n
   const all = Object.values(state.bricks).filter(isLasting);
   const beside = all.filter(({ number }) => of(number) === of(brick.number));
   if (beside.length === all.length || !isLargeDomain(beside, all, copies)) return false;
-  return isCrowded(brick, usedShareOf(beside), crowdedInDomain);
+  const alike = beside.filter(({ deviceClass }) => deviceClass === brick.deviceClass);
+  return isCrowded(brick, usedShareOf(alike), crowdedInDomain);
 }
 
 /** Whether a failure domain has more capacity than one copy of all data can fill. */
@@ -307,10 +325,9 @@ export function isLargeDomain(domain: BrickRecord[], all: BrickRecord[], copies:
 }
 
 /** The placement for a chunk that may use reserved space. Full bricks are the last choice. */
-export function reservePlacement(state: ClusterState, copies: number): Placement {
-  return cached(state, `reserve ${copies}`, () =>
-    placementOf(state, {
-      copies,
+export function reservePlacement(state: ClusterState, wanted: Wanted): Placement {
+  return cached(state, "reserve", wanted, () =>
+    placementOf(state, wanted, {
       eligible: ({ status, reachable, spare }) => status === "up" && reachable && !spare,
       spaceOf: writableBytesOf,
       comesLast: (brick) => brick.full || isBypassed(brick),
@@ -324,13 +341,13 @@ export function reservePlacement(state: ClusterState, copies: number): Placement
  */
 export function replacingOrder(
   state: ClusterState,
-  copies: number,
+  wanted: Wanted,
   { key, holders }: { readonly key: Buffer; readonly holders: readonly BrickNumber[] },
   pins: readonly BrickNumber[] = [],
 ): BrickNumber[] {
   const rankOf = (brick: BrickNumber) =>
     brickOf(state, brick)!.full ? (holders.includes(brick) ? 1 : 2) : 0;
-  const all = reservePlacement(state, copies).orderNear(key, holders);
+  const all = reservePlacement(state, wanted).orderNear(key, holders);
   const others = all.filter((brick) => !pins.includes(brick));
   others.sort((a, b) => rankOf(a) - rankOf(b));
   return [...pins, ...bypassedLast(state, spreadOverDomains(state, pins, others))];
@@ -342,29 +359,24 @@ function bypassedLast(state: ClusterState, order: readonly BrickNumber[]): Brick
   return order.toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
-/** The bricks near an old chunk's holders that take new data, those with the most space first. */
+/** The bricks near an old chunk's holders that take new data: by class, then the emptiest first. */
 export function emptiestOrder(
   state: ClusterState,
-  copies: number,
+  wanted: Wanted,
   { key, holders }: { readonly key: Buffer; readonly holders: readonly BrickNumber[] },
   spaceOf: (brick: BrickRecord) => number,
 ): BrickNumber[] {
-  const near = repairPlacement(state, copies).orderNear(key, holders).slice(0, windowBricks);
+  const near = repairPlacement(state, wanted).orderNear(key, holders).slice(0, windowBricks);
   const spaces = new Map(near.map((brick) => [brick, spaceOf(brickOf(state, brick)!)]));
   near.sort((a, b) => spaces.get(b)! - spaces.get(a)!);
-  return bypassedLast(state, near);
+  return bypassedLast(state, byClassRank(state, wanted.deviceClass, near));
 }
 
-/** Where chunks belong in the long run: by capacity alone, however full the bricks are. */
-export function lastingPlacement(state: ClusterState, copies: number): Placement {
-  return cached(state, `lasting ${copies}`, () =>
-    placementOf(state, { copies, eligible: isLasting, spaceOf: capacityBytes }),
+/** Where chunks belong in the long run. Within a class rank, only the capacities decide. */
+export function lastingPlacement(state: ClusterState, wanted: Wanted): Placement {
+  return cached(state, "lasting", wanted, () =>
+    placementOf(state, wanted, { eligible: isLasting, spaceOf: capacityBytes }),
   );
-}
-
-/** The utilisation, 0 to 1, of all bricks that hold data and are not leaving the cluster. */
-export function clusterUsedShare(state: ClusterState): number {
-  return usedShareOf(Object.values(state.bricks).filter(isLasting));
 }
 
 export function isCrowded(
@@ -383,8 +395,8 @@ export function isCrowded(
  * not depend on how full the bricks are, since that changes after a chunk was stored.
  */
 export function readPlacement(state: ClusterState): Placement {
-  return cached(state, "read", () =>
-    placementOf(state, { copies: copiesUsual, eligible: mayHoldChunks, spaceOf: capacityBytes }),
+  return cached(state, "read", usual, () =>
+    placementOf(state, usual, { eligible: mayHoldChunks, spaceOf: capacityBytes, rankOf: () => 0 }),
   );
 }
 
@@ -405,7 +417,13 @@ function capacityBytes(brick: BrickRecord): number {
 /** Placements by rule, cached for each immutable table of bricks. */
 const placements = new WeakMap<ClusterState["bricks"], Map<string, Placement>>();
 
-function cached({ bricks }: ClusterState, rule: string, make: () => Placement): Placement {
+function cached(
+  { bricks }: ClusterState,
+  kind: string,
+  { copies, deviceClass }: Wanted,
+  make: () => Placement,
+): Placement {
+  const rule = `${kind} ${copies} ${deviceClass}`;
   let known = placements.get(bricks);
   if (known === undefined) {
     known = new Map();
@@ -420,16 +438,18 @@ function cached({ bricks }: ClusterState, rule: string, make: () => Placement): 
 }
 
 interface PlacementRule {
-  readonly copies: number;
   readonly eligible: (brick: BrickRecord) => boolean;
   readonly spaceOf: (brick: BrickRecord) => number;
   readonly comesLast?: (brick: BrickRecord) => boolean;
+  /** Replaces `classRankOf`. */
+  readonly rankOf?: (brick: BrickRecord) => number;
   readonly first?: BrickNumber | null;
 }
 
 function placementOf(
   state: ClusterState,
-  { copies, eligible, spaceOf, comesLast = () => false, first = null }: PlacementRule,
+  { copies, deviceClass }: Wanted,
+  { eligible, spaceOf, comesLast = () => false, rankOf, first = null }: PlacementRule,
 ): Placement {
   const bricks = Object.values(state.bricks)
     .filter(eligible)
@@ -438,9 +458,11 @@ function placementOf(
       // Bricks that come last are a fallback, so their space does not count in the weights.
       const bytes = last ? 0 : spaceOf(brick);
       const domain = domainsFor(state, copies)(brick.number);
-      return { number: brick.number, domain, bytes, last };
+      const rank = rankOf?.(brick) ?? classRankOf(state, deviceClass, brick.number);
+      return { number: brick.number, domain, bytes, last, rank };
     });
-  const weights = fillWeights(bricks, copies);
+  const ranks = [...Map.groupBy(bricks, ({ rank }) => rank).values()];
+  const weights = new Map(ranks.flatMap((alike) => [...fillWeights(alike, copies)]));
   const { of, tiers } = domainsOf(state);
   return new Placement(
     bricks.map((brick) => ({
@@ -485,8 +507,12 @@ function compareScores(a: Candidate, b: Candidate): number {
   return b.score - a.score || a.number - b.number;
 }
 
-function compareLast(a: Candidate, b: Candidate): number {
-  return compareLastOnly(a, b) || compareScores(a, b);
+function compareAll(a: Candidate, b: Candidate): number {
+  return compareRanks(a, b) || compareScores(a, b);
+}
+
+function compareRanks(a: Candidate, b: Candidate): number {
+  return compareLastOnly(a, b) || a.rank - b.rank;
 }
 
 /** Needs a stable sort, which keeps the order within each of the two groups. */

@@ -2,6 +2,7 @@ import type { BrickNumber } from "../../sizes.ts";
 import { isPastBranch, ownBranch } from "../branch-numbers.ts";
 import { type Branches, type Copies, liveGeneration, type PinnedCopy } from "../branches.ts";
 import { brickOf, type ClusterState, isReachable } from "../cluster-state.ts";
+import { sharedClass, type Wanted } from "./device-classes.ts";
 import {
   areTogether,
   domainCount,
@@ -23,14 +24,13 @@ import { stays, takesNew } from "./placement.ts";
  * bricks meet that need. The callers only rank the bricks (placement.ts).
  */
 
-export interface Redundancy {
-  readonly copies: number;
+export interface Redundancy extends Wanted {
   /** Bricks that must each have a copy, so that their pinned copies are complete. */
   readonly pins: readonly BrickNumber[];
 }
 
 /** What the chunks of one map record need. */
-export interface RecordRedundancy extends Redundancy, Copies {
+export interface RecordRedundancy extends Pick<Redundancy, "pins">, Copies {
   /** Applies to coded chunks instead. A branch has one code, which all its readers decide. */
   readonly coded: Copies;
 }
@@ -63,7 +63,7 @@ export function redundancyOf(
   const own =
     branches.copiesBetween(state, branch, record.value.generation, lastReaderOf(record)) ?? coded;
   const pins = pinsOfRecord(branches, state, record).map(({ brick }) => brick);
-  return { copies: own.copies, copiesMade: own.copiesMade, coded, pins };
+  return { ...own, coded, pins };
 }
 
 /** The newest generation that reads the record. */
@@ -97,7 +97,8 @@ export function pinsOfRecord(
 /** The redundancy of a chunk that several records share: the most that any of them needs. */
 export function strictestOf(all: readonly Redundancy[]): Redundancy {
   const copies = Math.max(0, ...all.map(({ copies }) => copies));
-  return { copies, pins: [...new Set(all.flatMap(({ pins }) => pins))] };
+  const deviceClass = all.map((it) => it.deviceClass).reduce(sharedClass, undefined);
+  return { copies, deviceClass, pins: [...new Set(all.flatMap(({ pins }) => pins))] };
 }
 
 /**

@@ -95,7 +95,7 @@ export function mayWriteInBackground(
   volume: { readonly copies: number; readonly degradedWrites: boolean },
 ): boolean {
   if (!isAnyBrickTight(state)) return true;
-  const { bricks } = writePlacement(state, volume.copies);
+  const { bricks } = writePlacement(state, volume);
   const open = bricks.filter((brick) => mayTake(brickOf(state, brick), "background"));
   return canTakeWrite(state, volume, open);
 }
@@ -123,7 +123,7 @@ export function backgroundOrder(
   const isBackground =
     volumeNamed(state, volume.name)?.restore !== undefined || isClosedToHosts(state, volume.uuid);
   if (!isBackground) return null;
-  const order = writePlacement(state, volume.copies).orderNear(key);
+  const order = writePlacement(state, volume).orderNear(key);
   const stepsOf = (brick: BrickNumber) => stepsIntoHostsShare(brickOf(state, brick)!);
   return order.toSorted((a, b) => stepsOf(a) - stepsOf(b));
 }

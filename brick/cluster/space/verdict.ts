@@ -37,7 +37,7 @@ function newVerdict(state: ClusterState, volume: Writer): Verdict {
   const fills = Object.values(state.bricks).filter(isLasting).map(fillOf);
   const fits =
     fills.every((fill) => fill === "open") ||
-    canTakeWrite(state, volume, writePlacement(state, volume.copies).bricks);
+    canTakeWrite(state, volume, writePlacement(state, volume).bricks);
   if (fits) return { is: "write" };
   if (!areBricksFull(state, volume.copies)) {
     return { is: "wait", reason: fills.includes("reclaiming") ? "garbage" : "absent brick" };

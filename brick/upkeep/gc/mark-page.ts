@@ -1,7 +1,9 @@
 import { assert } from "../../assert.ts";
 import { type OwnedKey, ownedName } from "../../chunk/owner.ts";
+import type { DeviceClass } from "../../cluster/brick-reports.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
+import { isOfClass, sharedClass } from "../../cluster/placement/device-classes.ts";
 import { inOtherDomains } from "../../cluster/placement/failure-domain.ts";
 import { isExpected, mayHoldChunks, readPlacement } from "../../cluster/placement/placement.ts";
 import { compare, needsDrainingCopy } from "../../cluster/placement/redundancy.ts";
@@ -12,6 +14,7 @@ import type { BrickNumber } from "../../sizes.ts";
 interface Marked extends OwnedKey {
   readonly holders: Set<BrickNumber>;
   copies: number;
+  deviceClass?: DeviceClass | undefined;
   readonly isFragment: boolean;
   /** Bricks that must hold the chunk because of a pinned copy. */
   readonly pins: Set<BrickNumber>;
@@ -44,7 +47,12 @@ export class MarkPage {
   }
 
   /** Each owner of a chunk is asked about by itself, because an answer is a claim of that owner. */
-  add(part: StoredPart, copies: number, pins: readonly BrickNumber[] = []): void {
+  add(
+    part: StoredPart,
+    copies: number,
+    pins: readonly BrickNumber[] = [],
+    deviceClass?: DeviceClass,
+  ): void {
     const { key, owner, holders, isFragment = false } = part;
     const name = ownedName(part);
     let marked = this.#marked.get(name);
@@ -62,6 +70,7 @@ export class MarkPage {
       this.#marked.set(name, marked);
     }
     marked.copies = Math.max(marked.copies, copies);
+    marked.deviceClass = sharedClass(marked.deviceClass, deviceClass);
     for (const brick of holders) marked.holders.add(brick);
     for (const brick of pins) marked.pins.add(brick);
   }
@@ -141,7 +150,9 @@ export class MarkPage {
         (brick) => !having.includes(brick) && !lacking.includes(brick),
       );
       const order = staying.length > copies ? readPlacement(state).order(key) : staying;
+      const isOther = (brick: BrickNumber) => !isOfClass(brickOf(state, brick), marked.deviceClass);
       const ranked = order.filter((brick) => staying.includes(brick));
+      ranked.sort((a, b) => Number(isOther(a)) - Number(isOther(b)));
       const { kept: named, surplus } = compare(state, { copies, pins: [...pins] }, ranked);
       if (surplus.length > 0) {
         assert(named.length >= copies, "copies are surplus only beside enough confirmed ones");

@@ -226,7 +226,7 @@ export class MarkWalk {
     const wanted = this.#unread.redundancyOf(entry);
     // The record's last reader was just deleted. The next walk drops the record.
     if (wanted === null) return;
-    const { copies, pins } = wanted;
+    const { copies, deviceClass, pins } = wanted;
     for (const extent of entry.value.extents) {
       const { key, owner, holders } = extent;
       if (extent.dataFragments !== undefined) {
@@ -234,7 +234,17 @@ export class MarkWalk {
           chunks.push({ ...part, copies: 1, pins: [], record: entry, having: 0, lacking: 0 });
         }
       } else if (hasChunk(extent)) {
-        chunks.push({ key, owner, holders, copies, pins, record: entry, having: 0, lacking: 0 });
+        chunks.push({
+          key,
+          owner,
+          holders,
+          copies,
+          deviceClass,
+          pins,
+          record: entry,
+          having: 0,
+          lacking: 0,
+        });
       }
     }
   }

@@ -2,14 +2,14 @@ import { grainTagOf, noOwner, type OwnedKey, ownedName } from "../../chunk/owner
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { isSteady } from "../../cluster/epochs.ts";
+import type { Wanted } from "../../cluster/placement/device-classes.ts";
 import type { GrainKey } from "../../map/table/map-table-keys.ts";
 import type { StoredPart } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { MarkPage } from "./mark-page.ts";
 
 /** A chunk or a fragment as one map record names it. */
-export interface NamedChunk extends StoredPart {
-  readonly copies: number;
+export interface NamedChunk extends StoredPart, Wanted {
   readonly pins: readonly BrickNumber[];
   readonly record: GrainKey;
   /** The holders that have answered that they have the chunk, or lack it: one bit for each. */
@@ -60,9 +60,9 @@ export function unsettledOf(chunks: readonly NamedChunk[]): MarkPage {
   const page = new MarkPage();
   if (names.size === 0) return page;
   for (const chunk of chunks) {
-    const { holders, copies, pins, having, lacking } = chunk;
+    const { holders, copies, deviceClass, pins, having, lacking } = chunk;
     if (!names.has(ownedName(chunk))) continue;
-    page.add(chunk, copies, pins);
+    page.add(chunk, copies, pins, deviceClass);
     for (const [at, brick] of holders.entries()) {
       if ((having | lacking) & (1 << at))
         page.noteAnswer(brick, [chunk], [(having & (1 << at)) !== 0]);

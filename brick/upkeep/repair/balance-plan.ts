@@ -4,6 +4,7 @@ import {
   isReachable,
   usedShareOf,
 } from "../../cluster/cluster-state.ts";
+import { classRankOf } from "../../cluster/placement/device-classes.ts";
 import { domainCount, domainsOf } from "../../cluster/placement/failure-domain.ts";
 import { isRebalancing } from "../../cluster/placement/fair-share.ts";
 import { lastingPlacement } from "../../cluster/placement/placement.ts";
@@ -18,7 +19,7 @@ import { planFragmentMoves } from "./fragment-plan.ts";
 export function planMoves(state: ClusterState, wanted: Redundancy, extent: Extent): Relocation[] {
   if (extent.dataFragments === undefined) return [planMove(state, wanted, extent) ?? []].flat();
   if (!areAllUp(state, extent)) return [];
-  return planFragmentMoves(state, wanted.copies, extent, (brick) => isRebalancing(state, brick));
+  return planFragmentMoves(state, wanted, extent, (brick) => isRebalancing(state, brick));
 }
 
 function areAllUp(state: ClusterState, { holders }: Extent): boolean {
@@ -28,9 +29,9 @@ function areAllUp(state: ClusterState, { holders }: Extent): boolean {
 
 /**
  * Plans to move one copy of a chunk to a brick that rebalancing is filling, if the chunk's key
- * places it there. Returns null if the chunk stays. The lasting placement depends only on
- * capacities, so no copy ever moves back. A move never reduces the number of failure domains or
- * takes a copy from a pinned brick. Repair sees to under-replicated chunks.
+ * places it there. Returns null if the chunk stays. A move never reduces the number of failure
+ * domains, worsens the class rank, or takes a copy from a pinned brick. Repair sees to
+ * under-replicated chunks.
  */
 export function planMove(
   state: ClusterState,
@@ -40,12 +41,13 @@ export function planMove(
   const { key, owner, holders } = extent;
   const { copies, pins } = wanted;
   if (holders.length < copies || !areAllUp(state, extent)) return null;
-  const order = lastingPlacement(state, copies).orderNear(key, holders);
+  const order = lastingPlacement(state, wanted).orderNear(key, holders);
   const ideal = compare(state, wanted, [], order).missing;
   const misplaced = holders.filter((holder) => !ideal.includes(holder) && !pins.includes(holder));
   // The fullest brick gives its copy away first.
   const usedShare = (number: BrickNumber) => usedShareOf([brickOf(state, number)!]);
   misplaced.sort((a, b) => usedShare(b) - usedShare(a) || a - b);
+  const rankOf = (brick: BrickNumber) => classRankOf(state, wanted.deviceClass, brick);
   for (const target of ideal) {
     if (holders.includes(target) || !isRebalancing(state, target)) continue;
     for (const from of misplaced) {
@@ -53,7 +55,7 @@ export function planMove(
       const isCloser = domainsOf(state).tiers.some(
         ({ of }) => domainCount(state, [...kept, target], of) < domainCount(state, holders, of),
       );
-      if (isCloser) continue;
+      if (isCloser || rankOf(target) > rankOf(from)) continue;
       const chunkBytes = copyBytesOf(extent);
       return { key, owner, chunkBytes, targets: [target], sources: holders, kept, full: true };
     }

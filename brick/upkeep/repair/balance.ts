@@ -101,7 +101,7 @@ function movesIn(deps: BalanceDeps, entries: readonly TableEntry[]): Move[] {
     if (wanted === null) continue;
     for (const [extent] of extentsByChunk(entry.value.extents)) {
       // A chunk moves with the copies that it has, because its raise may be waiting for this space.
-      const kept = { copies: copiesFor(wanted, extent!).copiesMade, pins: wanted.pins };
+      const kept = { ...wanted, copies: copiesFor(wanted, extent!).copiesMade };
       for (const to of planMoves(state, kept, extent!)) {
         const target = brickOf(state, to.targets[0]!)!;
         if (mayMove(formerBrickOf(state, to), target)) moves.push({ entry, to });

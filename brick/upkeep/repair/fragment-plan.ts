@@ -2,6 +2,7 @@ import { fragmentName } from "../../chunk/fragment.ts";
 import { noOwner } from "../../chunk/owner.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { isGone } from "../../cluster/losses.ts";
+import { classRankOf, type Wanted } from "../../cluster/placement/device-classes.ts";
 import { domainsOf } from "../../cluster/placement/failure-domain.ts";
 import { isOpenForUpkeep, stays, takesNew } from "../../cluster/placement/placement.ts";
 import { type Code, fragmentBricks, mayTakeFragment, widthOf } from "../../cluster/volume-codes.ts";
@@ -33,13 +34,13 @@ export function lacksFragments(state: ClusterState, copies: number, chunk: HeldC
 /** Plans a task for each fragment that is missing, or must leave its brick or failure domain. */
 export function planFragmentRepairs(
   state: ClusterState,
-  copies: number,
+  { copies, deviceClass }: Wanted,
   grain: number,
   extent: Extent,
   mayTake = (_target: BrickNumber) => true,
 ): (RepairTask | "stuck")[] {
   const { key, holders, dataFragments } = extent;
-  const code = { copies, dataFragments };
+  const code = { copies, deviceClass, dataFragments };
   const sound = soundHolders(state, code, extent);
   if (!sound.includes(0)) return [];
   const canTake = (brick: BrickNumber) =>
@@ -70,20 +71,23 @@ export function planFragmentRepairs(
  */
 export function planFragmentMoves(
   state: ClusterState,
-  copies: number,
+  { copies, deviceClass }: Wanted,
   extent: Extent,
   isRebalancing: (brick: BrickNumber) => boolean,
 ): Relocation[] {
-  const code = { copies, dataFragments: extent.dataFragments };
+  const code = { copies, deviceClass, dataFragments: extent.dataFragments };
   const holders = [...extent.holders];
   if (holders.length !== widthOf(code)) return [];
   const ideal = fragmentBricks(state, code, extent.key, [], () => true, holders);
   const [, machineOf] = domainsOf(state).levels;
+  const rankOf = (brick: BrickNumber) => classRankOf(state, deviceClass, brick);
   return ideal.filter(isRebalancing).flatMap((target) => {
     // The choice depends on the extent alone, so records that share the chunk still share it after.
     const movable = holders.filter(
       (brick, at) =>
-        !ideal.includes(brick) && mayTakeFragment(state, code, holders.with(at, 0), target),
+        !ideal.includes(brick) &&
+        rankOf(brick) >= rankOf(target) &&
+        mayTakeFragment(state, code, holders.with(at, 0), target),
     );
     const from = movable.find((brick) => machineOf(brick) === machineOf(target)) ?? movable[0];
     if (from === undefined) return [];

@@ -101,8 +101,8 @@ export function planRedundancy(
   const extent = extents.reduce((a, b) => (b.holders.length < a.holders.length ? b : a));
   const plan = (copies: number, hasSpace?: (brick: BrickNumber) => boolean) =>
     extent.dataFragments === undefined
-      ? planRepairs(state, { copies, pins: wanted.pins }, grain, extents, hasSpace)
-      : planFragmentRepairs(state, copies, grain, extent, hasSpace);
+      ? planRepairs(state, { ...wanted, copies }, grain, extents, hasSpace)
+      : planFragmentRepairs(state, { ...wanted, copies }, grain, extent, hasSpace);
   const { copies, copiesMade } = copiesFor(wanted, extent);
   const repairs = plan(copiesMade, (brick) => mayRepairOn(state, brick, extent.holders));
   if (work === "repair") {

@@ -107,7 +107,7 @@ export function extentsByChunk(extents: readonly Extent[]): Iterable<readonly Ex
 /** Plans the repair of one chunk. If it has its copies already, only the map must change. */
 function planChunk(
   state: ClusterState,
-  { copies, pins }: Redundancy,
+  { copies, deviceClass, pins }: Redundancy,
   grain: number,
   extent: Extent,
   mayTake: (target: BrickNumber) => boolean,
@@ -118,7 +118,10 @@ function planChunk(
   const chunk = { key, owner, grain, chunkBytes: copyBytesOf(extent), living: sources.length };
   const task = { ...chunk, sources, kept: staying, targets: [], full: true, lost: false, from: 0 };
   if (!isShort(state, { copies }, holders)) return task;
-  const open = repairPlacement(state, copies, pins[0] ?? null).orderNear(key, holders);
+  const open = repairPlacement(state, { copies, deviceClass }, pins[0] ?? null).orderNear(
+    key,
+    holders,
+  );
   // The key decides which brick gives up its copy, so that the freed space is spread evenly.
   const ranked = [...new Set([...open, ...sources, ...staying])].filter((brick) =>
     staying.includes(brick),

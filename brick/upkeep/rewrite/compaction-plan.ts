@@ -111,8 +111,12 @@ export function hasSlack(brick: BrickRecord): boolean {
 }
 
 /** What a rewrite can store while bricks are down. Repair and pinned copies add the rest later. */
-export function redundancyNow(state: ClusterState, { copies, pins }: Redundancy): Redundancy {
+export function redundancyNow(
+  state: ClusterState,
+  { copies, deviceClass, pins }: Redundancy,
+): Redundancy {
   return {
+    deviceClass,
     copies: copiesNeeded(state, { copies, degradedWrites: true }),
     pins: pins.filter((brick) => isInWritePath(brickOf(state, brick))),
   };

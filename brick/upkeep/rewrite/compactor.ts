@@ -290,15 +290,15 @@ export class Compactor {
     const sharing = await askSharing(this.#deps.calls, state, asked);
     walk.pass.hasFailed ||= sharing === null;
     return grains.flatMap((grain) => {
-      const { at, records, wanted, copies, pins } = grain;
+      const { at, records, wanted, copies, deviceClass, pins } = grain;
       const isShared = grain.plan.sources.some((source) => sharing?.has(source));
       const plan = isShared ? planCompaction(state, grain, sharing!) : grain.plan;
       walk.noteFound(plan.debt);
       if (sharing === null || (plan.freedBytes <= 0 && plan.scatteredSectors === 0)) return [];
       const lastOp = Math.max(...records.map(({ value }) => value.op));
       const isDegrading = plan.sources.some((it) => isDegraded(state, it, wanted, grain));
-      const task = { at, plannedIn: state, records, copies, pins, chunks: plan.chunks };
-      return { ...task, plan, lastOp, isDegrading };
+      const task = { at, plannedIn: state, records, copies, deviceClass, pins };
+      return { ...task, chunks: plan.chunks, plan, lastOp, isDegrading };
     });
   }
 
@@ -360,9 +360,9 @@ export class Compactor {
     const chance = this.#deps.platform.prng.unit();
     const common = { state, debt: this.totals.cluster, isIdle: mode === "review", chance };
     return batch.map((task) => {
-      const { at, plan, copies } = task;
+      const { at, plan } = task;
       const gateway = state.attachments[this.#branches.writerOf(state, at.branch) ?? ""]?.brick;
-      return { ...task, order: compactionOrder(plan, { ...common, copies, gateway }) };
+      return { ...task, order: compactionOrder(plan, { ...common, wanted: task, gateway }) };
     });
   }
 }

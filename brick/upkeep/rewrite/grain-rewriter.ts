@@ -117,9 +117,9 @@ export class GrainRewriter {
     const all = records.flatMap(
       (entry) => redundancyOf(this.#branches, this.#deps.state(), entry) ?? [],
     );
-    const { copies, pins } = strictestOf(all);
+    const { copies, deviceClass, pins } = strictestOf(all);
     const possible = Math.min(copies, copiesPossible(this.#deps.state()));
-    return { copies: Math.max(possible, pins.length), pins };
+    return { copies: Math.max(possible, pins.length), deviceClass, pins };
   }
 
   /** Drops those of the records that are past and that nobody reads, so that their chunks go. */

@@ -159,7 +159,7 @@ export class NewChunks {
     }
     // A chunk that did not shrink stays in place.
     const kept = key.equals(source.key) && !source.dataFragments ? source.holders : [];
-    const roomy = writePlacement(state, task.copies).orderNear(key).filter(hasSpace);
+    const roomy = writePlacement(state, task).orderNear(key).filter(hasSpace);
     return this.#storeCopies(request, [...new Set([...task.pins, ...kept, ...roomy])], noteHolders);
   }
 
@@ -169,8 +169,8 @@ export class NewChunks {
     done: (holders: readonly BrickNumber[] | null) => void,
   ): StoreHandle {
     const { writer, purpose } = this.#deps;
-    const { copies } = this.#task;
-    const wanted = { copies, degradedWrites: false };
+    const { copies, deviceClass } = this.#task;
+    const wanted = { copies, deviceClass, degradedWrites: false };
     return writer.store(
       { ...request, origin: this.#origin(), purpose, preferred },
       () => wanted,
@@ -181,8 +181,8 @@ export class NewChunks {
   /** Pinned bricks, then those of the task's order, then all others that may use their reserve. */
   #replacingOrder({ parts }: NewChunk): BrickNumber[] {
     const state = this.#deps.state();
-    const { copies, pins, order = [] } = this.#task;
-    const all = new Set([...order, ...replacingOrder(state, copies, parts[0]!.source, pins)]);
+    const { pins, order = [] } = this.#task;
+    const all = new Set([...order, ...replacingOrder(state, this.#task, parts[0]!.source, pins)]);
     const others = [...all].filter((brick) => !pins.includes(brick));
     return [...pins, ...(order.length === 0 ? others : spreadOverDomains(state, pins, others))];
   }

@@ -10,6 +10,7 @@ import {
   putsMax,
 } from "../../chunk/puts-messages.ts";
 import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
+import type { Wanted } from "../../cluster/placement/device-classes.ts";
 import { isOpenForUpkeep } from "../../cluster/placement/placement.ts";
 import { type Code, fragmentBricks } from "../../cluster/volume-codes.ts";
 import { LentMemory } from "../../memory/lent-memory.ts";
@@ -45,7 +46,7 @@ export class FragmentWriter {
    */
   async store(
     state: ClusterState,
-    code: Code,
+    code: Code & Wanted,
     { key, origin, content }: { key: Buffer; origin: ChunkOrigin; content: Buffer },
     near: readonly BrickNumber[],
     mayTake: (brick: BrickNumber) => boolean,

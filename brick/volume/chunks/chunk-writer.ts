@@ -202,11 +202,11 @@ export class ChunkWriter {
 
   #placementOf({ purpose, withLocalCopy, volume, key, runKey }: Storing): Placement {
     const state = this.#context.state();
-    const { copies } = volume();
-    if (purpose !== "new") return reservePlacement(state, copies);
-    if (!withLocalCopy) return writePlacement(state, copies);
-    const local = localBrickFor(state, copies, this.#context.self, runKey ?? key);
-    return localCopyPlacement(state, copies, local);
+    const wanted = volume();
+    if (purpose !== "new") return reservePlacement(state, wanted);
+    if (!withLocalCopy) return writePlacement(state, wanted);
+    const local = localBrickFor(state, wanted, this.#context.self, runKey ?? key);
+    return localCopyPlacement(state, wanted, local);
   }
 
   /** The bricks that may take the chunk, the best first. */

@@ -73,13 +73,15 @@ test("a slow link gets few reads, and a fast one gets many", async () => {
   assert.ok(fast.perSecond > 1100, JSON.stringify(fast));
 });
 
-test("a brick on the gateway's machine is preferred only if it has the same device class", () => {
+test("a spinning disk on the gateway's machine comes after far flash, and before other bricks", () => {
   const { cluster, context } = gateway();
   for (const brick of [1, 3]) cluster.setBrick(brick, { ...machine("a"), deviceClass: "ssd" });
   const chosen = () => [0, 1].map((turn) => chooseHolder(context, [2, 3], { turn, bytes: KiB }));
   assert.deepEqual(chosen(), [3, 3]);
   cluster.setBrick(3, { deviceClass: "hdd" });
-  assert.deepEqual(chosen(), [2, 3]);
+  assert.deepEqual(chosen(), [3, 3]);
+  cluster.setBrick(2, { deviceClass: "ssd" });
+  assert.deepEqual(chosen(), [2, 2]);
 });
 
 test("a read does not leave a busy holder for one that is bypassed, or has timed out", () => {

@@ -12,7 +12,8 @@ import type { ReadSource } from "./read-queues.ts";
 /** Leaving costs CPU time and other gateways' bandwidth, so it must cut the wait by this factor. */
 const gainMin = 1.5;
 
-const rank = { own: 0, sibling: 1, other: 2, slow: 3, bypassed: 4 } as const;
+/** A seek takes longer than a round trip, so far flash comes before a spinning sibling. */
+const rank = { own: 0, sibling: 1, flash: 2, spinning: 3, other: 4, slow: 5, bypassed: 6 } as const;
 
 /** The holder to ask for so many bytes, or null if none is reachable. `turn` breaks ties. */
 export function chooseHolder(
@@ -75,5 +76,8 @@ function rankOf(context: ChunkContext, brick: BrickNumber, nowMs: number): numbe
   if (state.bricks[brick]?.isBypassed) return rank.bypassed;
   if (context.health.isSlow(brick, nowMs)) return rank.slow;
   if (brick === context.self) return rank.own;
-  return areSiblings(state, context.self, brick) ? rank.sibling : rank.other;
+  const deviceClass = state.bricks[brick]?.deviceClass;
+  if (!areSiblings(state, context.self, brick))
+    return deviceClass === "ssd" ? rank.flash : rank.other;
+  return deviceClass === "hdd" ? rank.spinning : rank.sibling;
 }

@@ -1,6 +1,7 @@
 import type { PutStatus } from "../../chunk/chunk-messages.ts";
 import type { ChunkOrigin, PutPurpose } from "../../chunk/key.ts";
 import type { OwnedKey, Owner } from "../../chunk/owner.ts";
+import type { Wanted } from "../../cluster/placement/device-classes.ts";
 import type { LentMemory } from "../../memory/lent-memory.ts";
 import type { BrickNumber } from "../../sizes.ts";
 
@@ -8,8 +9,7 @@ export type StoreOutcome =
   /** On success, the chunk is protected from GC since `gcEpoch`, which began before any request. */
   { ok: true; holders: readonly BrickNumber[]; gcEpoch: number } | { ok: false; fault: "no_space" };
 
-export interface Copies {
-  readonly copies: number;
+export interface Copies extends Wanted {
   readonly degradedWrites: boolean;
   /** The brick with the volume's pinned copy. It gets every chunk while it is up and has space. */
   readonly pin?: BrickNumber;

@@ -90,7 +90,7 @@ export class PieceStore implements StoreHandle {
       const replaced = replacedBy(this.#piece, reply?.grains.get(grain) ?? []);
       if (replaced === null) return this.#wait();
       const attached = this.#attached;
-      const preferred = replacingOrder(attached.state(), attached.record.copies, replaced);
+      const preferred = replacingOrder(attached.state(), attached.record, replaced);
       this.#store({ ...this.#chunk, purpose: "overwrite", preferred }, () => this.#wait());
     });
     this.#attached.linkOf(grain).lookup(lookup);

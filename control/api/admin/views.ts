@@ -116,6 +116,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       copiesMade: copiesLeft(state, volume),
       code: offeredCodeOf(volume),
       compress: volume.compress,
+      deviceClass: volume.deviceClass,
       coding: codingOf(facts, volume),
       pin: pinnedCopyOf(facts, volume),
       limits: volume.limits,

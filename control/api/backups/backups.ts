@@ -40,6 +40,7 @@ import { selectionView } from "../snapshots/selectors.ts";
 import { checkFit } from "../space/fit.ts";
 import { restoreDomainNeed, restoreNeed } from "../space/space-needs.ts";
 import {
+  classAsked,
   createVolume,
   limitsAsked,
   madeBefore,
@@ -208,7 +209,7 @@ interface RestoreRequest extends BackupChoice, ProtectionRequest {
 
 export async function restoreBackup(admin: Admin, request: RestoreRequest) {
   const { as: name, uuid = admin.newId(), copies, code, compress, limits } = request;
-  const asked = protectionAskedFor(request);
+  const asked = protectionAskedFor(admin.state, request);
   const made = await madeBefore(
     admin,
     { name, uuid, labels: request.labels },
@@ -218,6 +219,7 @@ export async function restoreBackup(admin: Admin, request: RestoreRequest) {
       ...(copies !== undefined && { copies }),
       ...(code !== undefined && { code: code === "off" ? undefined : code }),
       ...(compress !== undefined && { compress: compress || undefined }),
+      ...classAsked(asked),
       ...(limits && limitsAsked(limits)),
     },
   );
@@ -290,7 +292,9 @@ function formOf(
   const old = original ? inheritedForm(state, original) : {};
   const { copies = original?.copies ?? copiesUsual, compress = old.compress } = asked;
   const { dataFragments = (copies === original?.copies && old.dataFragments) || 1 } = asked;
-  return { copies, ...(dataFragments > 1 && { dataFragments }), ...(compress && { compress }) };
+  const { deviceClass = original?.deviceClass } = asked;
+  const form = { ...(dataFragments > 1 && { dataFragments }), ...(compress && { compress }) };
+  return { copies, ...form, ...(deviceClass && { deviceClass }) };
 }
 
 /** A low estimate of the bytes that a restore adds, in one copy. Refuses an unreadable backup. */

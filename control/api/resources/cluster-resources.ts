@@ -253,6 +253,7 @@ export const volume = z
     ),
     code: about(z.enum(codeNames).optional(), "the erasure code k+m for its cold data, if any"),
     compress: about(z.literal(true).optional(), "its cold data are compressed"),
+    deviceClass: about(z.enum(deviceClasses).optional(), "the class that its data prefer, if any"),
     coding: about(coding.optional(), "absent if all its data are, and stay, in plain copies"),
     pin: about(
       z

@@ -19,6 +19,7 @@ import type { GivenTime } from "../read-time.ts";
 import { timeOf } from "../resources/fields.ts";
 import { checkFormFits } from "../space/fit.ts";
 import {
+  classAsked,
   limitsAsked,
   madeBefore,
   protectionAskedFor,
@@ -44,7 +45,7 @@ interface PointChoice {
 
 type CloneCommand = Omit<CommandOf<"cloneVolume">, "from">;
 type CloneRequest = PointChoice &
-  Parameters<typeof protectionAskedFor>[0] &
+  Parameters<typeof protectionAskedFor>[1] &
   Pick<CloneCommand, "readOnly" | "sizeBytes" | "limits" | "project" | "loopback"> & {
     as: string;
     labels?: Record<string, string> | undefined;
@@ -64,7 +65,7 @@ export async function cloneVolume(admin: Admin, request: CloneRequest) {
   const { uuid = admin.newId() } = request;
   const command: CloneCommand = {
     ...{ type: "cloneVolume", uuid, name, readOnly, sizeBytes, limits, project, loopback },
-    ...protectionAskedFor(request),
+    ...protectionAskedFor(admin.state, request),
     labels: request.labels,
   };
   const first = await replyOf(async () => {
@@ -141,6 +142,7 @@ function settingsOf({ code }: CloneRequest, command: CloneCommand) {
     ...(copies !== undefined && { copies }),
     ...(code && { code: code === "off" ? undefined : code }),
     ...(compress !== undefined && { compress: compress || undefined }),
+    ...classAsked(command),
     ...(limits && limitsAsked(limits)),
   };
 }

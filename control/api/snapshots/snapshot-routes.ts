@@ -301,7 +301,10 @@ export const snapshotRoutes = {
         "at least that of the source; the rest reads as zeros",
       ),
       ...protectionInput,
-      copies: about(protectionInput.copies, "absent, like code and compress: as the source"),
+      copies: about(
+        protectionInput.copies,
+        "absent, like code, compress and deviceClass: as the source",
+      ),
       limits: about(limitsField, "absent: those of the source"),
       labels: labelsField,
       project: about(projectName.nullish(), "absent: that of the source; null: none"),

@@ -44,7 +44,16 @@ test("2+2 on four bricks warns that the voters survive less than the data", () =
 });
 
 test("a code sets the copies, and other copies beside it are refused", () => {
-  assert.deepEqual(protectionAskedFor({ code: "4+2" }), { copies: 3, dataFragments: 4 });
-  assert.deepEqual(protectionAskedFor({ code: "off", copies: 2 }), { copies: 2, dataFragments: 1 });
-  assert.throws(() => protectionAskedFor({ code: "4+2", copies: 2 }), /in 3 copies, not 2/);
+  assert.deepEqual(protectionAskedFor({ level: 2 }, { code: "4+2" }), {
+    copies: 3,
+    dataFragments: 4,
+  });
+  assert.deepEqual(protectionAskedFor({ level: 2 }, { code: "off", copies: 2 }), {
+    copies: 2,
+    dataFragments: 1,
+  });
+  assert.throws(
+    () => protectionAskedFor({ level: 2 }, { code: "4+2", copies: 2 }),
+    /in 3 copies, not 2/,
+  );
 });

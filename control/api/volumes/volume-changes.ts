@@ -4,13 +4,14 @@ import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
 import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { codeOf, offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { layoutBytes, layoutOf, shrinkFault } from "../../../brick/logical-unit/disk-layout.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
 import { mirrorObstacle } from "../../state/mirrors/mirror-rules.ts";
 import { missingSchedules } from "../../state/schedules/coverage.ts";
 import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
-import { encryptedNotCompressed } from "../../state/volumes/volume-commands.ts";
+import { classNeedsLevel, encryptedNotCompressed } from "../../state/volumes/volume-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import type { Step } from "../admin/one-change.ts";
 import { Refusal, refusalOf, replyOf, unwrap } from "../admin/refusal.ts";
@@ -29,18 +30,24 @@ export interface ProtectionRequest {
   copies?: number | undefined;
   code?: Volume["code"] | "off";
   compress?: boolean | undefined;
+  deviceClass?: NewVolume["deviceClass"];
 }
 
-/** Turns the copies, code and compression of a request into the fields of a command. */
+/** Turns the copies, code, compression and class of a request into the fields of a command. */
 export function protectionAskedFor(
+  state: { readonly level: number },
   asked: ProtectionRequest,
-): Pick<CommandOf<"protectVolume">, "copies" | "dataFragments" | "compress"> {
-  const { copies, code, compress } = asked;
+): Pick<CommandOf<"protectVolume">, "copies" | "dataFragments" | "compress" | "deviceClass"> {
+  const { copies, code, compress, deviceClass } = asked;
+  // A leader with an older build would not know the field.
+  const hasClasses = hasFeature(state, "deviceClasses");
+  if (!hasClasses && classAsked(asked).deviceClass) throw new Refusal("conflict", classNeedsLevel);
   const wrong = copies === undefined ? null : wrongCopies(copies);
   if (wrong !== null) throw new Refusal("invalid", wrong);
   const given = {
     ...(copies !== undefined && { copies }),
     ...(compress !== undefined && { compress }),
+    ...(deviceClass && hasClasses && { deviceClass }),
   };
   if (code === undefined) return given;
   if (code === "off") return { ...given, dataFragments: 1 };
@@ -60,7 +67,7 @@ export async function createVolume(
   encrypt: boolean,
   { before = [], after = [] }: { before?: readonly Step[]; after?: readonly Step[] } = {},
 ): Promise<{ volume: Volume; isRepeat: boolean }> {
-  const { name, uuid, sizeBytes, copies, compress, project, labels } = wanted;
+  const { name, uuid, sizeBytes, copies, compress, deviceClass = "none", project, labels } = wanted;
   const wrong = wrongVolumeSize(sizeBytes);
   if (wrong !== null) throw new Refusal("invalid", wrong);
   if (encrypt && compress) throw new Refusal("invalid", encryptedNotCompressed);
@@ -74,7 +81,12 @@ export async function createVolume(
   if (made.ok || made.fault.code !== "exists") return unwrap(made);
   const code = offeredCodeOf(wanted);
   const expected = { sizeBytes, copies, code, compress: compress || undefined, project };
-  const same = { ...expected, encrypted: encrypt, ...limitsAsked(wanted.limits) };
+  const same = {
+    ...expected,
+    ...classAsked({ deviceClass }),
+    encrypted: encrypt,
+    ...limitsAsked(wanted.limits),
+  };
   const volume = await madeBefore(admin, { name, uuid, labels }, same);
   return volume === null ? unwrap(made) : { volume, isRepeat: true };
 }
@@ -94,6 +106,11 @@ export async function requireSchedules(
     .map(({ what, advice }) => `${what}; ${advice}`)
     .join("; ");
   if (why !== "") throw new Refusal("invalid", `cannot create volume ${volume.name}: ${why}`);
+}
+
+/** The device class as `madeBefore` compares it, if the request names one. */
+export function classAsked({ deviceClass }: ProtectionRequest): Pick<Volume, "deviceClass"> {
+  return deviceClass ? { deviceClass: deviceClass === "none" ? undefined : deviceClass } : {};
 }
 
 /** The limits as `madeBefore` compares them. */

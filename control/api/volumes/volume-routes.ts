@@ -7,6 +7,7 @@ import { lastingSnapshots } from "../../state/snapshots/snapshot-commands.ts";
 import { keepRule } from "../../state/snapshots/snapshot-schema.ts";
 import {
   bandwidthLimit,
+  classSetting,
   clientId,
   codeSetting,
   copiesDefault,
@@ -50,6 +51,7 @@ export const protectionInput = {
   ),
   code: about(codeSetting.optional(), "erasure code k+m for cold data; it sets m + 1 copies"),
   compress: about(z.boolean().optional(), "compress cold data; not for an encrypted volume"),
+  deviceClass: about(classSetting.optional(), "the kind of disk that its data prefer"),
 };
 export const forceField = about(z.boolean().default(false), "even while hosts use it");
 export const uuidField = about(
@@ -132,7 +134,7 @@ export const volumeRoutes = {
     reply: volumeWithSecret,
     act: async (admin, input) => {
       const { name, sizeBytes, encrypt, uuid = admin.newId(), project = admin.project } = input;
-      const { copies = copiesDefault, ...form } = protectionAskedFor(input);
+      const { copies = copiesDefault, ...form } = protectionAskedFor(admin.state, input);
       const access = { project, loopback: input.loopback };
       const notes = { limits: input.limits, labels: input.labels };
       const wanted = { name, sizeBytes, copies, ...form, uuid, ...access, ...notes };
@@ -207,7 +209,7 @@ export const volumeRoutes = {
     act: renameVolume,
   }),
   "POST /v1/volumes/{name}/set": route({
-    summary: "Change a volume's copies, erasure code or compression; what is absent stays",
+    summary: "Change a volume's copies, code, compression or device class; what is absent stays",
     role: "operator",
     forProjects: true,
     commands: ["volume set"],
@@ -221,7 +223,11 @@ export const volumeRoutes = {
       const despiteLocks = admin.requester.caller!.role === "admin";
       // Fragments are cold anyway, and `coldAtMs` tells the status that some may be left.
       const now = asked.now || asked.code === "off";
-      const change = { ...protectionAskedFor(asked), ...(now && { now }), despiteLocks };
+      const change = {
+        ...protectionAskedFor(admin.state, asked),
+        ...(now && { now }),
+        despiteLocks,
+      };
       return changeIfItFits(admin, { type: "protectVolume", name, ...change });
     },
   }),

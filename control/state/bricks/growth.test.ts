@@ -172,14 +172,18 @@ test("a spare holds nothing until a brick is lost, and then takes its place", ()
     const spare = join(cluster, { spare: true });
     assert.equal(brick(cluster, spare).spare, true);
     assert.equal(replicasNow(cluster.state)(0), wanted);
-    assert.ok(!repairPlacement(cluster.state, 2).order(Buffer.alloc(32)).includes(spare));
+    assert.ok(
+      !repairPlacement(cluster.state, { copies: 2 }).order(Buffer.alloc(32)).includes(spare),
+    );
     cluster.ok({ type: "brickDown", number: 3, boot: brick(cluster, 3).boot });
     assert.equal(brick(cluster, spare).spare, true);
     if (how === "failed") cluster.ok({ type: "brickFailed", number: 3 });
     else cluster.ok({ type: "removeBrick", number: 3, drained: false, force: true });
     assert.equal(brick(cluster, spare).spare, false);
     assert.equal(brick(cluster, spare).rebalancing, true);
-    assert.ok(repairPlacement(cluster.state, 2).order(Buffer.alloc(32)).includes(spare));
+    assert.ok(
+      repairPlacement(cluster.state, { copies: 2 }).order(Buffer.alloc(32)).includes(spare),
+    );
   }
 });
 

@@ -24,6 +24,7 @@ import {
   offeredCodeOf,
 } from "../../../brick/cluster/volume-codes.ts";
 import { newWwn } from "../../../brick/cluster/wwn.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import { backupDigest } from "../backups/backup-schema.ts";
 import { type Applied, type CommandFault, done, refuse } from "../command-result.ts";
 import {
@@ -48,6 +49,7 @@ import {
 } from "../mirrors/mirror-rules.ts";
 import { firstShards } from "../shards/shard-choice.ts";
 import {
+  classNames,
   clientId,
   ioLimits,
   labelSet,
@@ -60,6 +62,11 @@ import { pendingUnknown, takePending } from "./pending-keys.ts";
 
 export const encryptedNotCompressed = "encrypted data cannot be compressed; choose one of the two";
 
+export const classNeedsLevel =
+  "a device class needs feature level 2; run `endisk upgrade --finish` first";
+
+const deviceClass = z.enum(classNames).optional();
+
 const coldFormFields = {
   /** The k of the erasure code for cold data, or 1 for copies. */
   dataFragments: z.literal([1, 2, 4]).optional(),
@@ -67,7 +74,11 @@ const coldFormFields = {
 };
 
 /** What can be changed about a volume's redundancy. What is absent stays as it is. */
-export const protectionFields = { copies: z.number().int().optional(), ...coldFormFields };
+export const protectionFields = {
+  copies: z.number().int().optional(),
+  ...coldFormFields,
+  deviceClass,
+};
 type Protection = z.infer<z.ZodObject<typeof protectionFields>>;
 
 export const volumeCommands = {
@@ -77,6 +88,7 @@ export const volumeCommands = {
     sizeBytes: counter,
     copies: z.number().int(),
     ...coldFormFields,
+    deviceClass,
     degradedWrites: z.boolean(),
     limits: ioLimits.optional(),
     labels: labelSet.optional(),
@@ -103,7 +115,7 @@ export const volumeCommands = {
     /** Guards a shrink against hitting another volume that has taken the name meanwhile. */
     uuid: id128.optional(),
   }),
-  /** Changes the volume's copies, code or compression. What is absent stays as it is. */
+  /** Changes the volume's copies, code, compression or device class. What is absent stays. */
   protectVolume: plainCommand(protectVolume, {
     name: volumeName,
     ...protectionFields,
@@ -164,6 +176,7 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     sizeBytes,
     copies,
     ...coldFormOf(command),
+    ...preferenceOf(command.deviceClass),
     degradedWrites: command.degradedWrites,
     ...limited(command.limits),
     ...labelled(command.labels),
@@ -179,7 +192,8 @@ function createVolume(state: ClusterState, command: CommandOf<"createVolume">): 
     ...(project && { project }),
     ...encrypted,
   };
-  const wrongForm = wrongColdForm(volume) ?? codeObstacle(state, volume);
+  const wrongForm =
+    wrongColdForm(volume) ?? wrongClass(state, volume) ?? codeObstacle(state, volume);
   if (wrongForm !== null) {
     return refuse(state, "bad_value", `cannot create volume ${name}: ${wrongForm}`);
   }
@@ -227,12 +241,17 @@ function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">)
   if (typeof asked === "string") {
     return refuse(state, "bad_value", `cannot change volume ${name}: ${asked}`);
   }
+  // A class that is named again moves the copies that have come to lie elsewhere since.
+  const isAgain = command.deviceClass !== undefined && asked.classMove === undefined;
   const changed: VolumeRecord = {
-    ...asked,
+    ...(isAgain ? withClassMove(state, asked) : asked),
     ...(now && { coldAtMs: Math.max(state.clusterTimeMs, (volume.coldAtMs ?? 0) + 1) }),
   };
   const { copies, dataFragments: k } = changed;
-  if (codeName(changed) === codeName(volume) && changed.compress === volume.compress && !now) {
+  const isSame = (["compress", "deviceClass", "classMove"] as const).every(
+    (field) => changed[field] === volume[field],
+  );
+  if (codeName(changed) === codeName(volume) && isSame && !now) {
     const has = k ? `code ${codeName(volume)}` : `copies on ${counted(copies, "brick")}`;
     return refuse(state, "no_change", `volume ${name} has ${has} already`);
   }
@@ -247,7 +266,7 @@ function protectVolume(state: ClusterState, command: CommandOf<"protectVolume">)
   return done(withNewPlacement(state, changed));
 }
 
-/** Returns the volume with other copies, code or compression, or why it cannot have them. */
+/** Returns the volume with other copies, code, compression or class, or why it cannot have them. */
 export function withProtection(
   state: ClusterState,
   volume: VolumeRecord,
@@ -261,7 +280,7 @@ export function withProtection(
   }
   const isTurnedOff = (was && !compress) || (k !== undefined && dataFragments === 1);
   const changed: VolumeRecord = {
-    ...rest,
+    ...withPreference(state, rest, asked.deviceClass),
     copies,
     ...(made < copies && { copiesMade: made }),
     ...coldFormOf({ dataFragments, compress }),
@@ -271,8 +290,33 @@ export function withProtection(
   const wrong =
     wrongCopies(copies) ??
     wrongColdForm(changed) ??
+    wrongClass(state, changed) ??
     (isSameCode ? null : codeObstacle(state, changed));
   return wrong ?? changed;
+}
+
+function withPreference(
+  state: ClusterState,
+  volume: VolumeRecord,
+  asked: Protection["deviceClass"],
+): VolumeRecord {
+  const { deviceClass: was, classMove: _move, ...rest } = volume;
+  if (asked === undefined || asked === was) return volume;
+  return withClassMove(state, { ...rest, ...preferenceOf(asked) });
+}
+
+/** Has the volume's existing copies move to its device class. */
+export function withClassMove(state: ClusterState, volume: VolumeRecord): VolumeRecord {
+  if (volume.deviceClass === undefined || volume.isNew) return volume;
+  return { ...volume, classMove: state.version };
+}
+
+function preferenceOf(asked: Protection["deviceClass"] = "none") {
+  return asked !== "none" && { deviceClass: asked };
+}
+
+function wrongClass(state: ClusterState, { deviceClass }: VolumeRecord): string | null {
+  return deviceClass === undefined || hasFeature(state, "deviceClasses") ? null : classNeedsLevel;
 }
 
 function coldFormOf(asked: Pick<CommandOf<"createVolume">, keyof typeof coldFormFields>): ColdForm {

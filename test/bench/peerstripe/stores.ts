@@ -150,7 +150,7 @@ export function endChunks(trace: Trace, seed: number): StoreFile {
     const pieces: Piece[] = [];
     for (let left = fileMb; left > 0; left -= probedChunkMb) {
       const mb = Math.min(left, probedChunkMb);
-      const placement = writePlacement(state, 1);
+      const placement = writePlacement(state, { copies: 1 });
       const fits = (brick: number) => free[brick - 1]! >= mb;
       prng.fill(key);
       const taker = placement.firstOfOrder(key, 1).find(fits) ?? placement.order(key).find(fits);

@@ -56,7 +56,7 @@ export function placeStripes(trace: Trace, seed: number): Stripes {
   }
   const width = code.data + code.parity;
   const members = new Uint16Array(files.length * width);
-  const placement = lastingPlacement(clusterOf(wideNodes(trace)), width);
+  const placement = lastingPlacement(clusterOf(wideNodes(trace)), { copies: width });
   for (const stripe of files.keys()) {
     const order = placement.firstOfOrder(keyOf(seed, stripe), width);
     members.set(
@@ -139,7 +139,7 @@ export function remadeMb(
     gone.add(node);
     const nodes = wideNodes(trace);
     const state = clusterOf(nodes, nodes, (candidate) => gone.has(candidate));
-    const placement = repairPlacement(state, width);
+    const placement = repairPlacement(state, { copies: width });
     for (let at = members.indexOf(node); at >= 0; at = members.indexOf(node, at + 1)) {
       const stripe = Math.floor(at / width);
       const others = members.subarray(stripe * width, (stripe + 1) * width);

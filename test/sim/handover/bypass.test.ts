@@ -197,13 +197,13 @@ test("upkeep gives a bypassed brick no work that another one can do", async () =
   const prng = new Prng(1);
   const chosen = Array.from({ length: 40 }, () => prng.fill(Buffer.alloc(32))).flatMap((key) => {
     const lacking = { key, holders: [1, 2, 0], chunkSectors: 128, ...code } as unknown as Extent;
-    const [repair] = planFragmentRepairs(state, code.copies, 0, lacking) as RepairTask[];
+    const [repair] = planFragmentRepairs(state, code, 0, lacking) as RepairTask[];
     const worker = workerBrickOf(state, { id: key.toString("hex"), brick: 0 });
     return [...fragmentBricks(state, code, key), ...repair!.targets, worker];
   });
   assert.deepEqual([...new Set(chosen)].sort(), [1, 2, 3, 4]);
   assert.ok(!canCodeNow(state, { copies: 2, dataFragments: 4 }));
   const wide = { key: Buffer.alloc(32), holders: [1, 2, 3, 4, 0], dataFragments: 4 } as unknown;
-  const [needed] = planFragmentRepairs(state, 2, 0, wide as Extent) as RepairTask[];
+  const [needed] = planFragmentRepairs(state, { copies: 2 }, 0, wide as Extent) as RepairTask[];
   assert.deepEqual(needed!.targets, [5]);
 });

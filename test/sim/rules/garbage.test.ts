@@ -76,7 +76,7 @@ test("GC keeps the chunks of map entries that are logged but not yet committed",
   // Find data whose chunk is placed only on bricks without a replica of the shard.
   const texts = Array.from({ length: 100 }, (_, at) => `pending ${at}`);
   const apart = (text: string) =>
-    repairPlacement(cluster.state, 2)
+    repairPlacement(cluster.state, { copies: 2 })
       .order(keyOf(text, grainBytes))
       .slice(0, 2)
       .every((brick) => !members.includes(brick));

@@ -18,7 +18,7 @@ export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
   "backup restore": [
     "--recovery-file --format --overwrite need --to",
     "--to exclude --project --no-project --no-labels --data --api",
-    "--to exclude --copies --code --compress --no-compress --encrypt --no-encrypt --force",
+    "--to exclude --copies --code --compress --no-compress --device-class --encrypt --no-encrypt --force",
   ],
   "brick drain": ["--cancel exclude --wait"],
   "certificate show": ["--pem exclude --json"],

@@ -222,6 +222,7 @@ export function volumesText(volumes: readonly Volume[], tableOf = resourceTable)
   // Show the column of pinned copies only if there are any: the table is wide already.
   const hasPins = volumes.some(({ pin }) => pin !== undefined);
   const hasCodes = volumes.some((volume) => codeWord(volume) !== "-");
+  const hasClasses = volumes.some(({ deviceClass }) => deviceClass !== undefined);
   const hasMirrors = volumes.some(({ mirror }) => mirror !== undefined);
   const hasProjects = volumes.some(({ project }) => project !== undefined);
   const hasClaims = volumes.some(({ claim }) => claim !== undefined);
@@ -234,6 +235,7 @@ export function volumesText(volumes: readonly Volume[], tableOf = resourceTable)
     volume.usedKnown ? sizeText(volume.freeBytes) : "unknown",
     copiesWord(volume),
     ...(hasCodes ? [codeWord(volume)] : []),
+    ...(hasClasses ? [volume.deviceClass ?? "-"] : []),
     ...(hasPins ? [pinWord(volume)] : []),
     ...(hasMirrors ? [volume.mirror ? `${volume.mirror.name}, ${volume.mirror.role}` : "-"] : []),
     volume.encrypted ? "yes" : "no",
@@ -242,6 +244,7 @@ export function volumesText(volumes: readonly Volume[], tableOf = resourceTable)
     volume.target,
   ]);
   const heads = ["volume", "size", "used", "free", "copies", ...(hasCodes ? ["cold data"] : [])];
+  if (hasClasses) heads.push("class");
   if (hasPins) heads.push("pinned");
   if (hasProjects) heads.splice(1, 0, "project");
   if (hasClaims) heads.splice(1, 0, "claim");

@@ -3,7 +3,7 @@ import { copiesDefault, volumeName } from "../../../../control/state/values.ts";
 import { parseOption } from "../../command-line/options.ts";
 import type { AdminOptions } from "../admin.ts";
 import { givenProject } from "../project.ts";
-import { type ProtectionOptions, protectionFields } from "./volume-codes.ts";
+import { type ProtectionOptions, protectionFields, volumeClassOption } from "./volume-codes.ts";
 import { type LabelOptions, labelsIn, withLabelOption } from "./volume-label.ts";
 import { type LimitOptions, newLimits, withLimitOptions } from "./volume-limit.ts";
 
@@ -22,6 +22,7 @@ export function withNewVolumeOptions(command: Command): Command {
     )
     .option("--code <K+M>", "erasure code for cold data, such as 4+2; see `endisk volume codes`")
     .option("--compress", "compress cold data")
+    .option(...volumeClassOption)
     .option("--encrypt", "encrypt the data; this cannot be changed later")
     .option("--project <PROJECT>", "its project; it is then closed to all hosts at first");
 }

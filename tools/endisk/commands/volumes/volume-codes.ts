@@ -3,7 +3,7 @@ import { progressText } from "../../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import type { Protection, Volume } from "../../../../control/api/resources/cluster-resources.ts";
 import { counted } from "../../../../control/state/counted-text.ts";
-import { codeSetting } from "../../../../control/state/values.ts";
+import { classSetting, codeSetting } from "../../../../control/state/values.ts";
 import {
   copiesSchema,
   parseOption,
@@ -13,7 +13,17 @@ import {
 import { table } from "../../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts";
 
-export type ProtectionOptions = { copies?: string; code?: string; compress?: boolean };
+export type ProtectionOptions = {
+  copies?: string;
+  code?: string;
+  compress?: boolean;
+  deviceClass?: string;
+};
+
+export const volumeClassOption = [
+  "--device-class <CLASS>",
+  "kind of disk that its data prefer: ssd, hdd or none",
+] as const;
 
 /** The options of a command whose new volume is protected like its source by default. */
 export function withProtectionOptions(command: Command): Command {
@@ -21,15 +31,17 @@ export function withProtectionOptions(command: Command): Command {
     .option("--copies <N>", "number of bricks that keep a copy of the data")
     .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
     .option("--compress", "compress cold data")
-    .option("--no-compress", "compress no data");
+    .option("--no-compress", "compress no data")
+    .option(...volumeClassOption);
 }
 
 /** The fields of a request for the options that `volume create` and `volume set` share. */
-export function protectionFields({ copies, code, compress }: ProtectionOptions) {
+export function protectionFields({ copies, code, compress, deviceClass }: ProtectionOptions) {
   return {
     copies: parseOptional("--copies", copies, copiesSchema) ?? undefined,
     code: parseOptional("--code", code, codeSetting) ?? undefined,
     compress,
+    deviceClass: parseOptional("--device-class", deviceClass, classSetting) ?? undefined,
   };
 }
 

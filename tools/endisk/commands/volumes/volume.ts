@@ -38,6 +38,7 @@ import {
   codingText,
   type ProtectionOptions,
   protectionFields,
+  volumeClassOption,
 } from "./volume-codes.ts";
 import { addVolumeLabel, labelFilterIn, labelsText, withLabelFilter } from "./volume-label.ts";
 import { addVolumeLimit, limitText } from "./volume-limit.ts";
@@ -129,12 +130,15 @@ export function addVolume(endisk: Command): void {
   withClusterOptions(
     volume
       .command("set <NAME>")
-      .description("Change a volume's copies, erasure code or compression while it is in use"),
+      .description(
+        "Change a volume's copies, code, compression or device class while it is in use",
+      ),
   )
     .option("--copies <N>", "number of bricks that keep a copy; with a code, give --code too")
     .option("--code <K+M>", "erasure code for cold data, such as 4+2, or off")
     .option("--compress", "compress cold data")
     .option("--no-compress", "compress no further data")
+    .option(...volumeClassOption)
     .option("--wait", "convert what is there now, cold or not, and show the progress to the end")
     .action(setProtection);
 
@@ -191,10 +195,13 @@ async function setProtection(given: string, options: SetOptions): Promise<void> 
   const { wait = false } = options;
   const fields = protectionFields(options);
   const isColdForm = (fields.code ?? fields.compress) !== undefined;
-  if (!isColdForm && fields.copies === undefined && !wait) {
-    throw new UsageError("give --copies, --code, --compress, --no-compress or --wait");
+  const isPlacement = (fields.copies ?? fields.deviceClass) !== undefined;
+  if (!isColdForm && !isPlacement && !wait) {
+    throw new UsageError(
+      "give --copies, --code, --compress, --no-compress, --device-class or --wait",
+    );
   }
-  const now = wait && (isColdForm || fields.copies === undefined);
+  const now = wait && (isColdForm || !isPlacement);
   let value = await ask(options, "POST /v1/volumes/{name}/set", { name, ...fields, now });
   if (now) value = await waitForCoding(options, value);
   if (wait) value = await waitForCopies(options, value);
