@@ -63,7 +63,7 @@ export const traceMeanings = {
   "gc.checked": "The brick has compared an epoch's marks with its index.",
   "gc.sweeping": "The brick begins to drop the chunks that have no mark.",
   "gc.swept": "The brick has finished a sweep.",
-  "repair.copying": "A primary has other bricks copy chunks that lack copies.",
+  "repair.copying": "A primary has other bricks copy chunks to where they belong.",
   "repair.failed": "A chunk has not got all its new copies, and will be tried again.",
   "snapshot.step":
     "A gateway holds its answers for a snapshot, cuts its shards, or confirms the hold.",

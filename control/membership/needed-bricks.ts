@@ -5,7 +5,8 @@ import {
   type ShardRecord,
 } from "../../brick/cluster/cluster-state.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import type { Repair } from "../../brick/upkeep/repair/repair.ts";
+import type { CopyJob } from "../../brick/upkeep/copies/copy-job.ts";
+import { copyStats } from "../../brick/upkeep/copies/copy-report.ts";
 import { holdsReplica, isDamaged } from "../state/shards/shard-commands.ts";
 
 /**
@@ -37,10 +38,10 @@ export function isVoteNeeded(
 }
 
 /** The impaired bricks that are down with data of which no running brick has a copy, if any. */
-export function lastHolders(state: ClusterState, repair: Repair): BrickNumber[] | undefined {
+export function lastHolders(state: ClusterState, repair: CopyJob): BrickNumber[] | undefined {
   const out = Object.values(state.bricks).filter((it) => it.impairment && !isReachable(it));
   if (out.length === 0) return undefined;
-  const { thinHolders, singleHolders } = repair.progress();
+  const { thinHolders, singleHolders } = copyStats(repair, state);
   const unread = thinHolders.filter(
     (bricks) => !bricks.some((it) => isReachable(state.bricks[it])),
   );

@@ -28,15 +28,15 @@ import type { BrickNumber } from "../../brick/sizes.ts";
 import { serveChunks } from "../../brick/store/chunk-service.ts";
 import { Store } from "../../brick/store/store.ts";
 import type { StoreOptions } from "../../brick/store/store-options.ts";
+import { CopyJob } from "../../brick/upkeep/copies/copy-job.ts";
+import { copyHealth } from "../../brick/upkeep/copies/copy-report.ts";
 import { addFlattener } from "../../brick/upkeep/flatten/flattener.ts";
 import { Gc } from "../../brick/upkeep/gc/gc.ts";
 import type { GcOptions } from "../../brick/upkeep/gc/gc-options.ts";
 import { LossCheck } from "../../brick/upkeep/loss/loss-check.ts";
-import { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import { Heal } from "../../brick/upkeep/repair/heal.ts";
 import type { HealOptions } from "../../brick/upkeep/repair/heal-options.ts";
 import { Refill } from "../../brick/upkeep/repair/refill.ts";
-import { Repair } from "../../brick/upkeep/repair/repair.ts";
 import { Coder } from "../../brick/upkeep/rewrite/coder.ts";
 import { Compactor } from "../../brick/upkeep/rewrite/compactor.ts";
 import type { RewriteOptions } from "../../brick/upkeep/rewrite/rewrite-options.ts";
@@ -182,7 +182,6 @@ export interface BrickNode
   readonly gc: Gc;
   readonly heal: Heal;
   readonly refill: Refill;
-  readonly pins: PinnedCopies;
   readonly lossCheck: LossCheck;
   /** For feature level 1: the initiator ports that use a volume here; null while unknown. */
   usersOf: (uuid: string) => readonly string[] | null;
@@ -229,9 +228,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
     marksChecked: () => started?.gc.marksChecked,
     health: () => ({
       corruptChunks: store.counters.corruptChunks,
-      repairPending: started?.services.repair.restoringShards() ?? 0,
-      ...started?.services.repair.deferredRaises(),
-      ...started?.services.repair.balanceReport(),
+      ...(started ? copyHealth(started.services.repair, control!.state()) : { repairPending: 0 }),
       keysLacking: started?.services.keys.lackingLong ?? 0,
       brokenLinks: relay.brokenLinks().slice(0, brokenLinksMax),
       ...networkHealth(links, started?.ports),
@@ -264,7 +261,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   storage.workers.adopt(control.recentStates.worker);
   started = startServices({ ...storage, keyring }, control, options);
 
-  const { gc, heal, pins, lossCheck } = started;
+  const { gc, heal, lossCheck } = started;
   const closeOrder: [string, Service][] = [
     ...Object.entries(started.services).reverse(),
     ...Object.entries({ control, guard, links, relay, loopDelay, heal, gc, map }),
@@ -274,7 +271,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   const node: BrickNode = {
     ...storage,
     ...started.services,
-    ...{ control, loopDelay, gc, heal, refill, pins, lossCheck },
+    ...{ control, loopDelay, gc, heal, refill, lossCheck },
     number: store.superblock.brick,
     secrets: options.keys.secrets,
     installation: options.installation,
@@ -439,12 +436,11 @@ function startServices(
     useOf: (uuids) => describeUse({ platform, calls, control }, uuids),
     reportsOf: async (brick) => (await askStats(calls, brick))?.mirrors ?? [],
   });
-  const repair = new Repair({
+  const repair = new CopyJob({
     ...deps,
     isWrittenOff: (replica, key) => lossCheck.isWrittenOff(replica, key),
     copyBytesPerSecondMax: options.copyBytesPerSecondMax,
   });
-  const pins = new PinnedCopies({ ...deps, mover: repair.mover });
   const heal = new Heal({ ...deps, suspect, options: options.healOptions ?? {} });
   const nudge = () => control.nudge();
   store.watchSpace(nudge);
@@ -453,7 +449,7 @@ function startServices(
   const rewriting = {
     ...deps,
     outboards: store.chunks.slices,
-    isRepairing: () => repair.isCopying,
+    isRepairing: () => repair.isRepairing,
     options: options.rewriteOptions ?? {},
   };
   const compactor = new Compactor({ ...rewriting, sweptEpoch: () => gc.sweptEpoch });
@@ -501,7 +497,7 @@ function startServices(
     rotation,
     certificate: new CertificateKeeper({ ...deps, control, secrets, random }),
   };
-  return { gc, heal, pins, lossCheck, ports, services: services satisfies Record<string, Service> };
+  return { gc, heal, lossCheck, ports, services: services satisfies Record<string, Service> };
 }
 
 function pressureOf({ gauge }: Store, { gc }: Started, { fileSystemId: id }: NodeOptions) {

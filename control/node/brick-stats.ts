@@ -14,11 +14,11 @@ import { messageBodyBytesMax } from "../../brick/rpc/frame.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
 import type { Store } from "../../brick/store/store.ts";
+import type { CopyJob } from "../../brick/upkeep/copies/copy-job.ts";
+import { copyStats } from "../../brick/upkeep/copies/copy-report.ts";
 import type { Gc } from "../../brick/upkeep/gc/gc.ts";
 import type { PastCount } from "../../brick/upkeep/gc/snapshot-space-walk.ts";
-import type { PinnedCopies } from "../../brick/upkeep/pin/pinned-copies.ts";
 import type { Heal } from "../../brick/upkeep/repair/heal.ts";
-import type { Repair } from "../../brick/upkeep/repair/repair.ts";
 import { addCounts, type CodeCounts, sumOfCounts } from "../../brick/upkeep/rewrite/code-counts.ts";
 import { codeGoal } from "../../brick/upkeep/rewrite/code-goal.ts";
 import type { Coder } from "../../brick/upkeep/rewrite/coder.ts";
@@ -241,12 +241,11 @@ interface StatsSources {
   readonly calls: Calls;
   readonly store: Store;
   readonly map: MapService;
-  readonly repair: Repair;
+  readonly repair: CopyJob;
   readonly heal: Pick<Heal, "counters" | "queuedCount">;
   readonly refill: { readonly hasUnhealedDamage: boolean };
   readonly lossCheck: { readonly isSuspicious: boolean };
   readonly volumes: { stalledVolumes(nowMs: number): string[] };
-  readonly pins: PinnedCopies;
   readonly compactor: { readonly disagreeingBricks: number[] };
   readonly coder: Pick<Coder, "progress">;
   readonly gc: Pick<Gc, "dataBytes" | "guessedBranches" | "pastSpace">;
@@ -269,7 +268,6 @@ export function brickStats(node: StatsSources): BrickStats {
   const { full: _full, ...space } = node.store.space();
   const { dedupHits, dedupBytes } = node.store.counters;
   const { inlineDedupHits, inlineDedupBytes } = node.map.counters;
-  const repair = node.repair.progress();
   const self = node.number;
   const nowMs = node.platform.clock.nowMs();
   const state = node.control.state();
@@ -286,26 +284,12 @@ export function brickStats(node: StatsSources): BrickStats {
     shardsCandidate: shards.filter((shard) => shard.candidates.includes(self)).length,
     stateVersion: node.control.state().version,
     stateHashes: node.control.recentStates.hashes(),
-    repairPending: node.repair.pendingShards().length,
-    uncountedShards: repair.uncounted,
-    repairStuck: repair.stuck,
-    raiseBlockedBytes: repair.blockedBytes.raise,
-    repairBlockedBytes: repair.blockedBytes.repair,
-    repairShort: repair.short,
-    moves: [...repair.moves],
-    repairBytesPerSecond: repair.bytesPerSecond,
-    fillBytesPerSecond: repair.fillBytesPerSecond,
-    pins: node.pins.progress().map((pin) => {
-      return { ...pin, counted: [...pin.counted], complete: [...pin.complete] };
-    }),
-    pinBytesPerSecond: node.pins.bytesPerSecond(),
+    ...copyStats(node.repair, state),
     corruptChunks: node.store.counters.corruptChunks,
     damagedRanges: node.store.counters.damagedRanges,
     healedChunks: node.heal.counters.healedChunks,
     healingChunks: node.heal.queuedCount,
     chunksInDoubt: node.heal.queuedCount > 0 || node.lossCheck.isSuspicious,
-    singleHolders: [...repair.singleHolders],
-    thinHolders: repair.thinHolders.map((holders) => [...holders]),
     awaitsElection:
       node.control.term() > 0 && node.control.term() === node.store.superblock.lineage.termFloor,
     logLoss: node.store.damaged,

@@ -112,7 +112,7 @@ export const codeUpkeepMutants: readonly Mutant[] = [
     },
     {
       name: "coding: repair skips the fragments of past records",
-      file: "brick/upkeep/repair/repair.ts",
+      file: "brick/upkeep/copies/repair-rows.ts",
       text: "[...extentsByChunk(extents)]",
       instead:
         "[...extentsByChunk(extents.filter((it) => !entry.generation || !it.dataFragments))]",

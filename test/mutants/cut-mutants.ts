@@ -152,10 +152,9 @@ export const cutMutants: readonly Mutant[] = [
   ...inFile("test/sim/upkeep/repair.test.ts", [
     {
       name: "repair ignores what only snapshots hold",
-      file: "brick/upkeep/repair/repair.ts",
-      text: "return wanted?.copies === 0 ? null : wanted;",
-      instead:
-        "return Object.values(this.#deps.state().volumes).some((one) => one.branch === entry.branch) ? wanted : null;",
+      file: "brick/upkeep/copies/copy-job.ts",
+      text: "wanted.copies === 0",
+      instead: "!Object.values(state.volumes).some((it) => it.branch === record.branch)",
       scenario: "data that only a snapshot holds is rebuilt after a brick is lost",
     },
   ]),

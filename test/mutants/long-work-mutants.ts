@@ -110,22 +110,13 @@ export const longWorkMutants: readonly Mutant[] = [
         "cold records among rewrites of a hot one keep no more memory than the cache may have",
     },
   ]),
-  ...inFile("brick/upkeep/repair/repair-walk.test.ts", [
+  ...inFile("brick/upkeep/copies/copy-walk.test.ts", [
     {
       name: "long work: a second drain counts the scan of the first",
-      file: "brick/upkeep/repair/repair-walk.ts",
-      text: 'this.cleanGoal = this.scannedGoal = "";',
+      file: "brick/upkeep/copies/copy-walk.ts",
+      text: "this.isClean = this.isScanned = false;",
       instead: "",
       scenario: "a goal that comes back needs a new scan",
-    },
-  ]),
-  ...inFile("brick/upkeep/pin/pin-walk.test.ts", [
-    {
-      name: "long work: a pinned copy is complete while it is scanned",
-      file: "brick/upkeep/pin/pin-walk.ts",
-      text: "!this.#uncounted.has",
-      instead: "!this.#missed.has",
-      scenario: "a pinned copy stays incomplete during the scan for a write that skipped it",
     },
   ]),
   ...inFile("brick/backup/reused-damage.test.ts", [
@@ -161,9 +152,9 @@ export const longWorkMutants: readonly Mutant[] = [
   ...inFile("test/sim/upkeep/repair.test.ts", [
     {
       name: "long work: repair overlooks a short break of a drain",
-      file: "brick/upkeep/repair/repair.ts",
-      text: "[this.#walkOf, this.#raiseOf]",
-      instead: "[this.#raiseOf]",
+      file: "brick/upkeep/copies/copy-job.ts",
+      text: "const walks = this.#walksIn(lane);",
+      instead: 'const walks = lane.row.name === "repair" ? [] : this.#walksIn(lane);',
       scenario: "a drain that is cancelled and begun again at once scans every shard anew",
     },
   ]),
@@ -310,31 +301,6 @@ export const longWorkMutants: readonly Mutant[] = [
       text: 'replica.table.get("base", replica.shard, replica.metadata.incarnation, key)',
       instead: "undefined",
       scenario: "other versions of a grain are searched for a chunk only if its record has changed",
-    },
-  ]),
-  ...inFile("brick/upkeep/repair/repair-walk.test.ts", [
-    {
-      name: "long work: stuck shards starve repair",
-      file: "brick/upkeep/repair/repair-walk.ts",
-      text: "cleanRank + nowMs",
-      instead: "-1",
-      scenario: "the rescans of stuck shards take turns after all repairs, until the view changes",
-    },
-    {
-      name: "long work: writes to a stuck shard starve repair",
-      file: "brick/upkeep/repair/repair-walk.ts",
-      text: "if (this.#stuck === 0) this.#setPass",
-      instead: "this.#setPass",
-      scenario: "the rescans of stuck shards take turns after all repairs, until the view changes",
-    },
-  ]),
-  ...inFile("brick/upkeep/rewrite/code-walk.test.ts", [
-    {
-      name: "long work: recounts starve the coder's rewrites",
-      file: "brick/upkeep/rewrite/code-walk.ts",
-      text: "wasRewriting ? 0 : nowMs",
-      instead: "this.isRewriting ? nowMs : 0",
-      scenario: "a shard that was just counted waits for another's rewrites",
     },
   ]),
   ...inFile("brick/backup/prune.test.ts", [

@@ -127,7 +127,7 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "machines: status does not know of chunks on one machine",
-      file: "brick/upkeep/repair/repair.ts",
+      file: "brick/upkeep/copies/repair-rows.ts",
       text: " || areTogether(state, left, copies);",
       instead: ";",
       scenario: "data written on one machine is spread over machines that join later",
@@ -290,24 +290,6 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "a shard falls back to one machine only if the cluster state shows no other one up",
     },
   ]),
-  ...inFile("test/sim/upkeep/repair.test.ts", [
-    {
-      name: "stuck repair: it scans every 30 s for ever",
-      file: "brick/upkeep/repair/repair-walk.ts",
-      text: "nowMs + this.#backoffMs",
-      instead: "nowMs",
-      scenario: "a repair that lacks a brick scans ever less often, and goes on when one is added",
-    },
-  ]),
-  ...inFile("brick/upkeep/repair/repair-walk.test.ts", [
-    {
-      name: "stuck repair: a change does not end the backoff",
-      file: "brick/upkeep/repair/repair-walk.ts",
-      text: "this.repeatBy(this.#rescanMs);",
-      instead: "",
-      scenario: "stuck and deferred work backs off, until something changes",
-    },
-  ]),
   ...inFile("test/sim/rules/full-machines.test.ts", [
     {
       name: "full machines: all data count with the most copies",
@@ -432,8 +414,8 @@ export const machineMutants: readonly Mutant[] = [
     },
     {
       name: "full machines: hosts wait for moves that free nothing",
-      file: "brick/upkeep/repair/balance.ts",
-      text: "closed.includes(formerBrickOf(deps.state(), to))",
+      file: "brick/upkeep/copies/balance-row.ts",
+      text: "closedBricks(state).includes(from)",
       instead: "true",
       scenario:
         "new data are refused in the end, although overwrites give rebalancing ever more to move",

@@ -441,9 +441,9 @@ export const moduleMutants: readonly Mutant[] = [
   ...inFile("test/sim/upkeep/repair.test.ts", [
     {
       name: "new chunks on a leaving brick are missed after its shard was checked",
-      file: "brick/upkeep/repair/repair.ts",
-      text: "if (needsRepair) walk.noteCommittedShort(nowMs);",
-      instead: "if (needsRepair) continue;",
+      file: "brick/upkeep/copies/repair-rows.ts",
+      text: '{ is: "missed", subject: 0 }, ',
+      instead: "",
       scenario: "chunks written to a draining brick after its shard was scanned are moved too",
     },
   ]),

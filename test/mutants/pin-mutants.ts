@@ -34,20 +34,13 @@ export const pinMutants: readonly Mutant[] = [
       scenario: "a pinned copy is never dropped as surplus, even while its brick is down",
     },
   ]),
-  ...inFile("brick/upkeep/pin/pin-walk.test.ts", [
+  ...inFile("brick/upkeep/copies/copy-walk.test.ts", [
     {
       name: "a pinned brick counts as complete although an entry was missed",
-      file: "brick/upkeep/pin/pin-walk.ts",
-      text: "return this.shareOf(volume)?.leftBytes === 0 && !this.#uncounted.has(volume);",
-      instead: "return this.shareOf(volume)?.leftBytes === 0;",
-      scenario: "the scan for missing chunks is repeated if a write skipped the pinned brick",
-    },
-    {
-      name: "pinned bricks do not fetch what was written without them",
-      file: "brick/upkeep/pin/pin-walk.ts",
-      text: "if (!isThere && isPinOpen) this.#canFetch = true;",
-      instead: "if (!isThere && isPinOpen) this.#canFetch = false;",
-      scenario: "a pinned copy is complete once a scan finds nothing missing",
+      file: "brick/upkeep/copies/copy-walk.ts",
+      text: "[this.backlog, this.#found])",
+      instead: "[this.#found])",
+      scenario: "a write that misses a copy counts until a scan that began later has ended",
     },
   ]),
   ...inFile("control/planning/pin-places.test.ts", [

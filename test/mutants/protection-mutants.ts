@@ -79,7 +79,7 @@ export const protectionMutants: readonly Mutant[] = [
     },
     {
       name: "redundancy: a pinned copy fills its brick",
-      file: "brick/upkeep/pin/pinned-copies.ts",
+      file: "brick/upkeep/copies/pin-row.ts",
       text: 'urgency: "raise"',
       instead: 'urgency: "repair"',
       scenario: "a pinned brick keeps space for hosts although its reports lag",
@@ -107,8 +107,8 @@ export const protectionMutants: readonly Mutant[] = [
     },
     {
       name: "uneven: rebalancing waits for a drain that waits for it",
-      file: "brick/upkeep/repair/balance.ts",
-      text: "isAwaited && !isRepairing()",
+      file: "brick/upkeep/copies/balance-row.ts",
+      text: "isAwaited && !job.isRepairing",
       instead: "false",
       scenario: "rebalancing makes the space that a drain waits for",
     },

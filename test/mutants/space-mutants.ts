@@ -145,8 +145,8 @@ export const spaceMutants: readonly Mutant[] = [
     },
     {
       name: "space: rebalancing does not notice that a pin has ended",
-      file: "brick/upkeep/repair/balance.ts",
-      text: "volumesWithPin(deps.state(), shard)",
+      file: "brick/upkeep/copies/balance-row.ts",
+      text: "volumesWithPin(state, shard)",
       instead: "[]",
       scenario: "writes are refused once nothing more can move, and go on when the pin ends",
     },

@@ -107,8 +107,8 @@ export const statusMutants: readonly Mutant[] = [
     },
     {
       name: "loss: repair waits for lost chunks that nobody reads",
-      file: "brick/upkeep/repair/repair.ts",
-      text: " && !this.#deps.isWrittenOff(replica, formKeyOf(extent))",
+      file: "brick/upkeep/copies/repair-rows.ts",
+      text: " && !isWrittenOff(replica, formKeyOf(it))",
       instead: "",
       scenario: "the brick with the only good copy is removed only with --accept-loss",
     },

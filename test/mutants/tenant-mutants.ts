@@ -171,9 +171,9 @@ export const tenantMutants: readonly Mutant[] = [
   ...inFile("test/sim/projects/upkeep.test.ts", [
     {
       name: "tenants: data with one copy block a stop",
-      file: "brick/upkeep/repair/repair.ts",
-      text: "walk.noteSingle(left[0]!)",
-      instead: "walk.noteThin(left)",
+      file: "brick/upkeep/copies/repair-rows.ts",
+      text: 'is: "single"',
+      instead: 'is: "thin"',
       scenario: "volumes with one copy, or more copies than bricks, hold up no rolling restart",
     },
     {
@@ -208,16 +208,16 @@ export const tenantMutants: readonly Mutant[] = [
   ...inFile("test/sim/projects/upkeep.test.ts", [
     {
       name: "raises: each one voids the scans of repair",
-      file: "brick/upkeep/repair/repair.ts",
-      text: "() => this.#causes().repair,",
-      instead: "() => this.#causes().repair + this.#causes().raise,",
+      file: "brick/upkeep/copies/repair-rows.ts",
+      text: "const goal = repairGoal(state);",
+      instead: "const goal = repairGoal(state) + raiseCause(state);",
       scenario: "raising copies again and again holds up no rolling restart",
     },
     {
       name: "raises: repair keeps its old findings",
-      file: "brick/upkeep/repair/repair.ts",
-      text: "this.#walkOf(replica)!.refresh()",
-      instead: "this.#walkOf(replica)",
+      file: "brick/upkeep/copies/repair-rows.ts",
+      text: "refreshIn: raiseCause,",
+      instead: "",
       scenario: "after a raise from one copy, no brick is said to have the only one",
     },
     {

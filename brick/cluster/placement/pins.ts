@@ -8,7 +8,7 @@ import { isLasting, isOpenForUpkeep } from "./placement.ts";
  * A volume may have a pinned copy: a full copy on one brick, so that this brick's disk alone can
  * recover the volume. The pinned brick gets a copy of every new chunk, and a replica of each shard
  * that maps the volume. Writes do not wait for a pinned brick that is down or full; it catches up
- * later (brick/upkeep/pin/).
+ * later (brick/upkeep/copies/pin-row.ts).
  */
 
 type VolumesByShard = ReadonlyMap<number, readonly VolumeRecord[]>;

@@ -43,7 +43,7 @@ export interface Move {
   readonly to: Relocation;
 }
 
-/** What repair, rebalancing and pinned copies each do with a page of a shard's map. */
+/** What a cause of copies (copies/copy-rows.ts) adds to the moves of a page. */
 export interface MoveWork<Planned extends Move> {
   readonly urgency: CopyUrgency;
   /** Called for each move that was tried. `bytes` were copied, even if it has failed. */

@@ -44,7 +44,7 @@ interface Pending {
   answer(): void;
 }
 
-interface ServiceDeps {
+export interface ServiceDeps {
   readonly platform: Platform;
   readonly calls: Calls;
   readonly self: BrickNumber;

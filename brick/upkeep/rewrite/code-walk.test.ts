@@ -7,9 +7,10 @@ const empty = { bricks: {}, volumes: {}, deleted: {} } as ClusterState;
 
 /** Runs a scan that finds work and the pass that does it. Returns the pause before the next. */
 function pauseAfterPass(walk: CodeWalk, hasFailed: boolean): number {
-  for (const found of [{ hasTasks: true }, { hasTasks: true, hasFailed }]) {
+  for (const hasWorkLeft of [false, hasFailed]) {
     walk.begin(0);
-    Object.assign(walk.found, found);
+    walk.found.hasTasks = true;
+    walk.hasWorkLeft = hasWorkLeft;
     walk.finish(0);
   }
   let pauseMs = 0;
@@ -33,7 +34,8 @@ test("data that become cold during a round wait for the next one", () => {
     const nowMs = 1000 * (at + 1);
     walk.begin(nowMs);
     walk.noteCommit(nowMs, at + 2);
-    Object.assign(walk.found, found);
+    walk.found.hasTasks = "hasTasks" in found;
+    walk.hasWorkLeft = "hasFailed" in found;
     walk.finish(nowMs);
     return walk.coldOp;
   });

@@ -1,20 +1,18 @@
 import type { ClusterState } from "../../cluster/cluster-state.ts";
 import { haveTablesChanged, nextCountMs } from "../gc/grain-walk.ts";
-import { ShardWalk } from "../walk/shard-walk.ts";
+import { CycleWalk } from "../walk/cycle-walk.ts";
 import type { CodeCounts } from "./code-counts.ts";
 import { type CodeGoal, codeGoal } from "./code-goal.ts";
 import { OpAges } from "./op-ages.ts";
 
-/** The delay after a pass in which a rewrite failed. It doubles, as a lost chunk fails for good. */
-const retryMsMin = 2000;
-const retryMsMax = 32_000;
+/** The pause after a failed rewrite doubles, as a lost chunk fails for good. */
+const rules = { retryMs: 2000, retryMsMax: 32_000 };
 
 /**
- * The state of coding in one shard. As in repair, two passes alternate: a scan counts what has
- * which form, and if cold data have the wrong one, a second pass rewrites them.
+ * The state of coding in one shard. A scan counts what has which form, and if cold data have the
+ * wrong one, the next pass rewrites them.
  */
-export class CodeWalk extends ShardWalk {
-  isRewriting = false;
+export class CodeWalk extends CycleWalk {
   /** The counts by branch, kept up to date by rewrites. Null before the first scan for the goal. */
   counted: Map<number, CodeCounts> | null = null;
   /** What the running pass has found. */
@@ -34,10 +32,9 @@ export class CodeWalk extends ShardWalk {
   #begunMs = 0;
   #isChanged = false;
   #nextScanMs = 0;
-  #retryMs = 0;
 
   constructor(nowMs: number, op: number, coldAfterMs: number, state: () => ClusterState) {
-    super();
+    super(rules);
     this.#state = state;
     this.#stateAtBegin = state();
     this.#coldAfterMs = coldAfterMs;
@@ -62,7 +59,6 @@ export class CodeWalk extends ShardWalk {
 
   override restart(): void {
     super.restart();
-    this.isRewriting = false;
     this.counted = null;
     this.rank = 0;
     this.#keepsColdOp = false;
@@ -77,27 +73,28 @@ export class CodeWalk extends ShardWalk {
     this.#isChanged = false;
   }
 
+  protected override endScan(): boolean {
+    this.counted = this.found.counts;
+    return this.found.hasTasks;
+  }
+
   override finish(nowMs: number): void {
+    const hasActed = this.isActing;
     super.finish(nowMs);
-    const { counts, hasTasks, hasFailed, isBlocked, isWarm } = this.found;
-    const wasRewriting = this.isRewriting;
-    this.isRewriting = !wasRewriting && hasTasks;
-    this.#keepsColdOp = (wasRewriting || hasTasks) && !hasFailed;
+    const { isBlocked, isWarm } = this.found;
+    const goesOn = hasActed || this.isActing;
+    this.#keepsColdOp = goesOn && !this.hasWorkLeft;
     // The count after a rewrite goes first. All else takes turns, so no rewrite starves.
-    this.rank = wasRewriting ? 0 : nowMs;
-    if (!wasRewriting) this.counted = counts;
-    if (!this.isRewriting && !hasFailed && !isBlocked)
+    this.rank = hasActed ? 0 : nowMs;
+    if (!this.isActing && !this.hasWorkLeft && !isBlocked)
       this.metRequests = codeGoal(this.#stateAtBegin).coldAtMs;
     this.#nextScanMs = nextCountMs(this.#begunMs, nowMs, this.#coldAfterMs);
-    if (hasFailed) this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs || retryMsMin);
-    else if (!this.isRewriting) this.#retryMs = 0;
-    if (wasRewriting || hasTasks) this.repeatBy(hasFailed ? nowMs + this.#retryMs : nowMs);
-    else if (isWarm || this.#isChanged) this.repeatBy(this.#nextScanMs);
+    if (!goesOn && (isWarm || this.#isChanged)) this.repeatBy(this.#nextScanMs);
   }
 }
 
 /** `isBlocked`: too few bricks can take a grain that is due. `isWarm`: one is not cold yet. */
 function nothingFound() {
   const counts = new Map<number, CodeCounts>();
-  return { counts, hasTasks: false, hasFailed: false, isBlocked: false, isWarm: false };
+  return { counts, hasTasks: false, isBlocked: false, isWarm: false };
 }

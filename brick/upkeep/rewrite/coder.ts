@@ -75,8 +75,7 @@ export class Coder {
       newWalk: ({ metadata }) =>
         new CodeWalk(clock.nowMs(), metadata.lastOp, this.#options.coldAfterMs, deps.state),
       goalOf: () => this.#scanGoal(),
-      mayRun: (replica, walk) =>
-        isLeadConfirmed(replica) && !(walk.isRewriting && deps.isRepairing()),
+      mayRun: (replica, walk) => isLeadConfirmed(replica) && !(walk.isActing && deps.isRepairing()),
       visit: (page) => this.#visit(page),
     });
     deps.map.onCommit.push((replica, { op }) => {
@@ -138,7 +137,7 @@ export class Coder {
       else found.isBlocked = true;
     }
     found.hasTasks ||= plans.length > 0;
-    if (!walk.isRewriting) return true;
+    if (!walk.isActing) return true;
     const isShort = Object.values(state().bricks).some((brick) => paceOf(brick) !== "free");
     const batchChunks = isShort || share.areHostsBusy ? 1 : idleBatchChunks;
     let chunkCount = 0;
@@ -172,11 +171,10 @@ export class Coder {
   /** Returns the grain's next plan if it may have more chunks than one rewrite takes. */
   #noteOutcome(page: Page<CodeWalk>, { task, counts, lastOp }: Plan, isDone: boolean): Plan | null {
     const { walk } = page;
-    const { found } = walk;
     const { platform } = this.#deps;
     const after = page.mayGoOn() ? this.#plan(task.at, walk) : null;
     // A grain that has changed meanwhile is warm, and hosts must not keep a pass from ending.
-    if (!isDone) found.hasFailed ||= (after?.lastOp ?? lastOp) === lastOp;
+    if (!isDone) walk.hasWorkLeft ||= (after?.lastOp ?? lastOp) === lastOp;
     if (!isDone && after?.lastOp === lastOp) {
       page.noteError("a chunk could not be read, or stored in its new form");
     } else if (isDone && after !== null && walk.counted !== null) {

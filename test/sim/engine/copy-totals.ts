@@ -7,7 +7,7 @@ const counters = {
   copied: ({ repair }: BrickNode) => repair.counters.repairBytes + repair.counters.rebalanceBytes,
   /** The part of `copied` that made missing copies, and did not only move them. */
   repaired: ({ repair }: BrickNode) => repair.counters.repairBytes,
-  fetched: ({ pins }: BrickNode) => pins.copiedBytes,
+  fetched: ({ repair }: BrickNode) => repair.counters.pinBytes,
   transferred: ({ map }: BrickNode) => map.counters.transferBytes,
 };
 type Counter = keyof typeof counters;

@@ -7,6 +7,7 @@ import { isComplete } from "../../../brick/map/replica/replica.ts";
 import { hasChunk } from "../../../brick/map/table/grain.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB, sectorBytes } from "../../../brick/sizes.ts";
+import { backlogOf } from "../../../brick/upkeep/copies/copy-report.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
 import { Ballast, blockBytes } from "./ballast.ts";
 import type { DialGroup } from "./fault-dials.ts";
@@ -163,7 +164,7 @@ export class Occupancy {
   #areCopiesBlocked(): boolean {
     return [...this.#scene.cluster.nodes.values()].some(
       ({ repair, control }) =>
-        isAnyBrickTight(control.state()) && repair.progress().blockedBytes.repair > 0,
+        isAnyBrickTight(control.state()) && backlogOf(repair, "repair").bytes("blocked") > 0,
     );
   }
 

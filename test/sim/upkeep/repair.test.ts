@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { proposeHints } from "../../../brick/map/replica/upkeep-changes.ts";
-import { RepairWalk } from "../../../brick/upkeep/repair/repair-walk.ts";
+import { backlogOf } from "../../../brick/upkeep/copies/copy-report.ts";
+import { CopyWalk } from "../../../brick/upkeep/copies/copy-walk.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import {
   extentsOf,
@@ -142,7 +143,7 @@ test("a repair that lacks a brick scans ever less often, and goes on when one is
   const cluster = await SimCluster.start({ bricks: 1, shardCount: 1 });
   await cluster.disk.fill(4);
   const { repair, walk } = cluster.nodes.get(1)!;
-  await cluster.until(() => repair.progress().stuck > 0);
+  await cluster.until(() => backlogOf(repair, "repair").count("stuck") > 0);
   // Scans follow after 30, 90 and 210 s.
   await cluster.run(100_000);
   const { recordCount } = walk;
@@ -157,7 +158,7 @@ test("a drain that is cancelled and begun again at once scans every shard anew",
   const leaving = cluster.nonVoter;
   await cluster.submit({ type: "drainBrick", number: leaving, drain: true });
   await cluster.until(() => isRepairIdle(cluster) && hasLeftViews(cluster, leaving), 300_000);
-  const restarts = t.mock.method(RepairWalk.prototype, "restart").mock;
+  const restarts = t.mock.method(CopyWalk.prototype, "restart").mock;
   // Between these two, a gateway may place chunks on the brick.
   for (const drain of [false, true])
     await cluster.submit({ type: "drainBrick", number: leaving, drain });

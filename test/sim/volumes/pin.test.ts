@@ -61,7 +61,7 @@ async function replacePin(cluster: SimCluster): Promise<void> {
 }
 
 function isCopyingIn(cluster: SimCluster): boolean {
-  return [...cluster.nodes.values()].some(({ pins }) => pins.bytesPerSecond() > 0);
+  return [...cluster.nodes.values()].some(({ repair }) => repair.bytesPerSecond("pin") > 0);
 }
 
 for (const seed of someSeeds(3)) {

@@ -4,6 +4,7 @@ import { quotaPercents, reachedPercent } from "../../../../brick/cluster/records
 import { memoryBytesFor } from "../../../../brick/memory/memory-budget.ts";
 import type { LatencyHistogram } from "../../../../brick/metrics/latency-histogram.ts";
 import type { RealNetwork } from "../../../../brick/rpc/network-io.ts";
+import { backlogOf } from "../../../../brick/upkeep/copies/copy-report.ts";
 import { projectViews } from "../../../../control/api/projects/project-routes.ts";
 import {
   backupStatusesOf,
@@ -72,11 +73,10 @@ export function brickMetrics(parts: {
       const own = bricks[node.number];
       const takesData = own === undefined || !(own.spare || own.status === "draining");
       const { branches } = coder.progress();
-      const progress = repair.progress();
       return {
         endisk_repair_bytes_total: repair.counters.repairBytes,
         endisk_rebalance_bytes_total: repair.counters.rebalanceBytes,
-        endisk_pin_bytes_total: node.pins.copiedBytes,
+        endisk_pin_bytes_total: repair.counters.pinBytes,
         endisk_heal_bytes_total: heal.counters.healBytes,
         endisk_healed_chunks_total: heal.counters.healedChunks,
         endisk_settle_bytes_total: counters.settleBytes,
@@ -156,8 +156,8 @@ export function brickMetrics(parts: {
         endisk_gc_mark_memory_bytes: store.marks.memoryBytes,
         endisk_gc_mark_look_ups_total: store.counters.markLookUps,
         endisk_repair_pending_shards: repair.restoringShards(),
-        endisk_repair_short_extents: progress.short,
-        endisk_repair_left_bytes: progress.leftBytes,
+        endisk_repair_short_extents: backlogOf(repair, "repair").count("due", "missed", "stuck"),
+        endisk_repair_left_bytes: backlogOf(repair, "repair", "raise").bytes("due"),
         endisk_log_damaged_ranges: store.counters.damagedRanges,
         endisk_keys_lacking: node.keys.lackingVolumes.length,
         endisk_full: space.full ? 1 : 0,
