@@ -413,7 +413,8 @@ export function wakePrimary(replica: Replica, role: Primary): void {
       // Repeat the handshake: a peer that missed the `overlay` message never acknowledges.
       if (!peer.acked) greetAgain(replica, peer);
       else {
-        peer.nextOp = Math.max(peer.ackedOp, metadata.commitOp) + 1;
+        // Late is rarely lost, so repeat only the last entry. A peer that lacks more sends `need`.
+        peer.nextOp = metadata.lastOp;
         peer.lastHeardMs = nowMs;
         sendEntries(replica, role, peer);
       }
