@@ -194,8 +194,8 @@ export interface KvChange {
 
 /**
  * Messages between bricks. A message arrives whole or not at all. It may be lost when a connection
- * breaks, and only then be reordered or arrive twice. Sending never blocks: a message that does not
- * fit into the send queue is dropped, and the caller retries.
+ * breaks, and only then be reordered or arrive twice. Bulk messages keep no order at all. Sending
+ * never blocks: a message that does not fit into the send queue is dropped, and the caller retries.
  */
 export interface Network {
   /**
@@ -248,6 +248,8 @@ export interface Message {
    * buffers are chunks, which the receiver verifies by their content hashes.
    */
   sealedParts?: number;
+  /** A long message whose order does not matter. Others do not wait for it on a full link. */
+  isBulk?: true;
   /** The unencoded body of a brick's message to itself; `body` is then empty. */
   localBody?: LocalMessage;
   /**

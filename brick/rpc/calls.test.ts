@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Codec, LocalMessage } from "../platform/codec.ts";
 import type { Message, Platform } from "../platform/platform.ts";
-import type { BrickNumber } from "../sizes.ts";
+import { type BrickNumber, grainBytes, MiB } from "../sizes.ts";
 import { type CallReply, Calls, type Reply } from "./calls.ts";
 import { messageBodyBytesMax } from "./frame.ts";
 import { rawBytes } from "./message.ts";
@@ -166,4 +166,15 @@ test("a reply that no frame can hold is dropped", () => {
     serving.take(client);
     assert.equal(serving.sent.length, bytes === messageBodyBytesMax ? 1 : 0);
   }
+});
+
+test("only long messages with chunks are bulk messages, from feature level 2 on", () => {
+  const { calls, sent } = new Start(1, 1);
+  const tell = (bytes: number, sealedParts?: number) => {
+    calls.tell(2, kind, [Buffer.alloc(8), Buffer.alloc(bytes)], undefined, sealedParts);
+    return sent.pop()!.message.isBulk === true;
+  };
+  assert.equal(tell(MiB, 1), false);
+  calls.level = 2;
+  assert.deepEqual([tell(MiB, 1), tell(grainBytes, 1), tell(MiB)], [true, false, false]);
 });

@@ -3,8 +3,8 @@ import { NumberMap } from "../memory/number-map.ts";
 import { joined, totalBytes } from "../memory/parts.ts";
 import { type Codec, LocalMessage } from "../platform/codec.ts";
 import type { Message, Platform, TimerHandle } from "../platform/platform.ts";
-import type { BrickNumber } from "../sizes.ts";
-import { type FeatureLevels, ownLevels } from "./feature-level.ts";
+import { type BrickNumber, KiB } from "../sizes.ts";
+import { type FeatureLevels, hasFeature, ownLevels } from "./feature-level.ts";
 import { messageBodyBytesMax } from "./frame.ts";
 import type { MessageKind, RequestRow } from "./message.ts";
 
@@ -78,6 +78,11 @@ export type DataHandler = (
 
 const nothing: readonly Buffer[] = [];
 
+/**
+ * From this length on, a message with chunks is a bulk message. Chunks never change, so their order
+ * is free. Map entries, the ends of rounds and forwarded commands do rely on theirs.
+ */
+const bulkBytesMin = 96 * KiB;
 /** Calls in flight from this brick; more fail with `busy`. */
 const callsOutstandingMax = 65_536;
 /** Deadlines are checked this often, so a call may time out this much late. */
@@ -224,7 +229,11 @@ export class Calls {
     else if (to === this.#self) message.localBody = body;
     else message.body = body.encoded();
     if (release !== undefined) message.release = release;
-    if (sealedParts !== undefined) message.sealedParts = sealedParts;
+    if (sealedParts !== undefined) {
+      message.sealedParts = sealedParts;
+      const isLong = totalBytes(message.body) >= bulkBytesMin;
+      if (isLong && hasFeature(this, "bulkConnections")) message.isBulk = true;
+    }
     this.#platform.network.send(to, message);
   }
 

@@ -28,6 +28,9 @@ const requireHere = createRequire(import.meta.url);
 
 /** Time for the whole handshake, from the TCP connection to the last step of TLS. */
 export const handshakeDeadlineMs = 2000;
+export const keepaliveEveryMs = 1000;
+/** A connection that was silent for this long is dead: keepalives would have arrived. */
+export const silenceMsMax = 6000;
 /** Buffers up to this size are copied next to the header: cheaper than another writev entry. */
 const copiedPartBytesMax = 2 * KiB;
 /** The size of the send buffers for headers and small bodies. Their bytes are never reused. */
@@ -68,6 +71,8 @@ export class Connection {
   encrypted = false;
   /** True if this is a one-off connection for a single request (`Inquiries` in host.ts). */
   isInquiry = false;
+  /** True if this connection is for bulk messages (bulk-connections-io.ts). */
+  isBulk: boolean;
   lastReceivedMs = performance.now();
   lastSentMs = performance.now();
   /** Saved on connect, because a closed socket no longer reports its remote address. */
@@ -105,6 +110,7 @@ export class Connection {
     this.#identityFor = "peer" in end ? undefined : end.identityFor;
     this.#events = events;
     this.dialed = "peer" in end;
+    this.isBulk = identity.isBulk === true;
     this.peer = "peer" in end ? end.peer : 0;
     this.#handshake = new Handshake(
       identity,
@@ -138,6 +144,10 @@ export class Connection {
     return this.authenticated && !this.#closed && !this.#ending;
   }
 
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
   /** The IP address of the other end, while the connection is open. */
   get remoteIp(): string | undefined {
     return this.#socket.remoteAddress;
@@ -167,6 +177,13 @@ export class Connection {
     for (const buffer of buffers) this.#socket.write(buffer);
     this.#socket.write(last, released.length > 0 ? written : undefined);
     this.#socket.uncork();
+  }
+
+  /** Closes the connection if it is dead and `mayTimeOut`, or sends a keepalive if it is quiet. */
+  check(nowMs: number, mayTimeOut: boolean): void {
+    if (mayTimeOut && nowMs - this.lastReceivedMs > silenceMsMax) {
+      this.close({ code: "closed", detail: "silence" });
+    } else if (this.usable && nowMs - this.lastSentMs >= keepaliveEveryMs) this.keepalive();
   }
 
   keepalive(): void {
@@ -261,6 +278,7 @@ export class Connection {
       return false;
     }
     this.isInquiry = handshake.isInquiry;
+    this.isBulk = handshake.isBulk;
     if (next.record !== null) this.#socket.write(next.record);
     if (next.type === "encrypt") this.#encrypt(next);
     if (next.type === "done") this.#begin(next);

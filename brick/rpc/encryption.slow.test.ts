@@ -294,3 +294,53 @@ test("a backlog for a slow peer is encrypted in pieces of at most 2 MiB", async 
   await until(() => arrived.length === 41);
   assert.ok(Math.max(...encryptedBytes) <= 2 * MiB, encryptedBytes.join(" "));
 });
+
+/** Sends bulk messages until one has arrived on a connection of its own. */
+async function openBulk({ dialer, accepter, arrived }: Pair) {
+  const body = [Buffer.alloc(MiB)];
+  const sendBulk = () =>
+    dialer.send(2, { type: 2, request: 0, reply: false, boot: 1, body, isBulk: true });
+  await until(() => dialer.stats.connections === 1);
+  sendBulk();
+  await until(() => arrived.length === 1);
+  await until(() => dialer.connections().length === 2 && accepter.connections().length === 2);
+  arrived.length = 0;
+  return sendBulk;
+}
+
+test("short messages overtake bulk messages that are stuck", async (t) => {
+  for (const encrypt of [true, false]) {
+    const pair = await open(t, { encrypt });
+    const { dialer, accepter, middle, arrived, send } = pair;
+    const sendBulk = await openBulk(pair);
+    assert.ok(accepter.connections().every(({ encrypted }) => encrypted === encrypt));
+    middle.dialer!.pause();
+    for (let count = 0; count < 8; count += 1) sendBulk();
+    send("short");
+    await until(() => arrived.length === 1);
+    middle.dialer!.resume();
+    await until(() => arrived.length === 9);
+    assert.deepEqual(
+      arrived.map(({ type }) => type),
+      [1, 2, 2, 2, 2, 2, 2, 2, 2],
+    );
+    assert.equal(dialer.stats.droppedMessages, 0);
+  }
+});
+
+test("bulk messages take the regular connection while their own is broken", async (t) => {
+  const pair = await open(t);
+  const sendBulk = await openBulk(pair);
+  pair.middle.dialer!.destroy();
+  await until(() => pair.dialer.connections().length === 1);
+  sendBulk();
+  await until(() => pair.arrived.length === 1);
+  assert.deepEqual(pair.log, []);
+});
+
+test("a bulk connection ends with the secret that it has proved", async (t) => {
+  const pair = await open(t);
+  await openBulk(pair);
+  pair.accepter.useSecrets({ secret: Buffer.alloc(32, "n"), nextSecret: null });
+  assert.deepEqual(pair.accepter.connections(), []);
+});

@@ -47,6 +47,7 @@ const levelOf = {
   passedOnCopies: 2,
   writeRounds: 2,
   deviceClasses: 2,
+  bulkConnections: 2,
 } as const;
 
 export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {

@@ -33,7 +33,8 @@ import type { BrickNumber } from "../sizes.ts";
  *          8      2  number of the brick it wants to reach; 0 in a hello: any
  *         10      1  reason of a refusal; else zero
  *         11      1  in hello and challenge 1 if the sender wants encryption; else zero
- *         12      1  in a hello 1 if the connection is for one inquiry only; else zero
+ *         12      1  in a hello 1 if the connection is for one inquiry only, 2 if it is for bulk
+ *                    messages; else zero
  *         13      1  in a challenge 1 if the dialer must use its next secret; else zero
  *         14      2  in hello and challenge the oldest and the newest frame version of the
  *                    sender; else zero
@@ -99,6 +100,8 @@ export interface HandshakeIdentity {
   encrypt: boolean;
   /** True for a one-off, single-request connection, which must not replace the regular one. */
   isInquiry?: boolean;
+  /** True for a connection beside the regular one (bulk-connections-io.ts). */
+  isBulk?: boolean;
   /** Replaces the time limit of the handshake, for a long link. */
   deadlineMs?: number;
   /** Lets tests override the frame versions that this build supports. */
@@ -165,6 +168,11 @@ export class Handshake {
   /** Whether this is a one-off, single-request connection. Unverified until the handshake ends. */
   get isInquiry(): boolean {
     return this.#hello?.[12] === 1;
+  }
+
+  /** Whether this connection is for bulk messages. Unverified until the handshake ends. */
+  get isBulk(): boolean {
+    return this.#hello?.[12] === 2;
   }
 
   /** The dialer's first record. */
@@ -263,7 +271,7 @@ export class Handshake {
     const isProof = this.#awaited === step.proof || this.#awaited === step.welcome;
     if (record[10] !== 0 || record[11]! > 1) return "malformed";
     if (record[13]! > (this.#awaited === step.challenge ? 1 : 0)) return "malformed";
-    if (record[12]! > (this.#awaited === step.hello ? 1 : 0)) return "malformed";
+    if (record[12]! > (this.#awaited === step.hello ? 2 : 0)) return "malformed";
     if (isProof && (record[11] !== 0 || record.readUInt16BE(14) !== 0)) return "malformed";
     const zeros = isProof ? record.subarray(32, 64) : record.subarray(64, 96);
     if (this.#awaited !== step.hello && zeros.some((byte) => byte !== 0)) return "malformed";
@@ -309,7 +317,8 @@ export class Handshake {
     at += proof === null ? 32 : proof.copy(record, at);
     if (proof === null) {
       record[11] = this.#identity.encrypt ? 1 : 0;
-      record[12] = which === step.hello && this.#identity.isInquiry === true ? 1 : 0;
+      const { isInquiry, isBulk } = this.#identity;
+      if (which === step.hello) record[12] = isInquiry ? 1 : isBulk ? 2 : 0;
       record[14] = this.#frames.oldest;
       record[15] = this.#frames.newest;
     }

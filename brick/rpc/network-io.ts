@@ -6,7 +6,8 @@ import { backoffMs } from "../platform/pause.ts";
 import type { Inquiries, Message, Network } from "../platform/platform.ts";
 import type { BrickNumber } from "../sizes.ts";
 import { parseAddress } from "./address.ts";
-import { type CloseReason, Connection } from "./connection-io.ts";
+import { BulkConnections } from "./bulk-connections-io.ts";
+import { type CloseReason, Connection, keepaliveEveryMs, silenceMsMax } from "./connection-io.ts";
 import { oldestOfBusiest } from "./eviction.ts";
 import { frameBodyBytesMax, frameHeaderBytes, messageBodyBytes, messageTypeMax } from "./frame.ts";
 import { type HandshakeIdentity, refusalTexts } from "./handshake.ts";
@@ -15,7 +16,8 @@ import { listenHost } from "./listen-host-io.ts";
 import { inquiryMessage } from "./message.ts";
 
 /**
- * The network between bricks: one TCP connection for each pair, used in both directions.
+ * The network between bricks: one regular TCP connection for each pair, used in both directions.
+ * Bulk messages go beside it (bulk-connections-io.ts).
  *
  * The brick with the lower number dials as soon as it knows the address, and keeps retrying. The
  * other dials only if it has something to send and no connection has arrived for a while. If a pair
@@ -33,9 +35,6 @@ const redialDelayMsMin = 40;
 const redialDelayMsMax = 2000;
 /** How long the brick with the higher number waits for the other to connect. */
 const higherDialDelayMs = 100;
-const keepaliveEveryMs = 1000;
-/** A connection that was silent for this long is dead: keepalives would have arrived. */
-const silenceMsMax = 6000;
 const refusalLogEveryMs = 1000;
 /** Messages wait at most this many turns of the event loop for further messages. */
 const lingerTurnsMax = 3;
@@ -83,7 +82,7 @@ export interface RealNetwork extends Network, Inquiries {
   readonly stats: Readonly<NetworkStats>;
   /** What this brick proves in a handshake now. */
   identity(): HandshakeIdentity;
-  /** The connections on which messages are sent. */
+  /** The connections on which messages are sent or received. */
   connections(): Connection[];
   /** Accepts only these secrets from now on, and closes the connections that proved another. */
   useSecrets(secrets: Secrets): void;
@@ -130,6 +129,12 @@ class TcpNetwork implements RealNetwork {
   #options: NetworkOptions;
   readonly #peers = new Map<BrickNumber, Peer>();
   readonly #strangers = new Set<Connection>();
+  readonly #bulk = new BulkConnections((peer) => {
+    const { address } = this.#peers.get(peer)!;
+    const identity = { ...this.#options, isBulk: true };
+    if (address === null) return null;
+    return new Connection(identity, this.#events, { peer, ...parseAddress(address) });
+  });
   readonly #server: net.Server;
   readonly #keepaliveTimer: NodeJS.Timeout;
   #receiver: ((from: BrickNumber, message: Message) => void) | null = null;
@@ -193,13 +198,21 @@ class TcpNetwork implements RealNetwork {
     }
     const bytes = frameHeaderBytes + bodyBytes;
     const peer = this.#peers.get(to);
-    const waiting = peer === undefined ? 0 : peer.queuedBytes + (peer.current?.waitingBytes ?? 0);
+    const written = (peer?.current?.waitingBytes ?? 0) + this.#bulk.waitingBytes(to);
+    const waiting = (peer?.queuedBytes ?? 0) + written;
     const queueBytesMax = this.#options.sendQueueBytes ?? sendQueueBytesMax;
     const unknown = peer === undefined || (peer.address === null && peer.current === null);
     if (unknown || waiting + bytes > queueBytesMax) {
       this.stats.droppedMessages += 1;
       this.stats.droppedBytes += bytes;
       message.release?.();
+      return;
+    }
+    const bulk = message.isBulk && peer.current !== null ? this.#bulk.use(to) : null;
+    if (bulk !== null) {
+      this.stats.sentMessages += 1;
+      this.stats.sentBytes += bytes;
+      bulk.send([message]);
       return;
     }
     this.#queuedCount += 1;
@@ -259,7 +272,8 @@ class TcpNetwork implements RealNetwork {
   }
 
   connections(): Connection[] {
-    return [...this.#peers.values()].flatMap(({ current }) => current ?? []);
+    const regular = [...this.#peers.values()].flatMap(({ current }) => current ?? []);
+    return [...regular, ...this.#bulk.all().filter(({ usable }) => usable)];
   }
 
   useSecrets(secrets: Secrets): void {
@@ -268,7 +282,7 @@ class TcpNetwork implements RealNetwork {
       peer.dialing,
       ...peer.connections,
     ]);
-    for (const connection of [...this.#strangers, ...ofPeers]) {
+    for (const connection of [...this.#strangers, ...ofPeers, ...this.#bulk.all()]) {
       // A handshake in progress is closed too, because it would still accept the old secrets.
       const proved = connection?.secret;
       if (proved?.equals(secrets.secret) || (proved && secrets.nextSecret?.equals(proved)))
@@ -283,8 +297,8 @@ class TcpNetwork implements RealNetwork {
     clearInterval(this.#keepaliveTimer);
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const peer of this.#peers.values()) this.#removePeer(peer);
-    for (const stranger of this.#strangers)
-      stranger.close({ code: "closed", detail: "shutting down" });
+    for (const connection of [...this.#strangers, ...this.#bulk.all()])
+      connection.close({ code: "closed", detail: "shutting down" });
     await closed;
   }
 
@@ -314,6 +328,7 @@ class TcpNetwork implements RealNetwork {
   #changeAddress(peer: Peer, address: string): void {
     peer.address = address;
     this.#stopRedial(peer);
+    this.#bulk.hangUp(peer.number);
     const why: CloseReason = { code: "closed", detail: `it is at ${address} now` };
     peer.dialing?.close(why);
     for (const connection of peer.connections.filter(({ dialed }) => dialed)) connection.close(why);
@@ -333,7 +348,8 @@ class TcpNetwork implements RealNetwork {
     this.#dropQueue(peer);
     const why: CloseReason = { code: "closed", detail: "no longer a peer" };
     peer.dialing?.close(why);
-    for (const connection of [...peer.connections]) connection.close(why);
+    const bulk = this.#bulk.all().filter((connection) => connection.peer === peer.number);
+    for (const connection of [...peer.connections, ...bulk]) connection.close(why);
   }
 
   #dropQueue(peer: Peer): void {
@@ -455,6 +471,10 @@ class TcpNetwork implements RealNetwork {
     // A one-off request connection counts against `strangersMax` until it is closed.
     if (connection.isInquiry) return;
     this.#strangers.delete(connection);
+    if (connection.isBulk) {
+      if (!connection.dialed) this.#bulk.accept(connection);
+      return;
+    }
     const peer = this.#findOrAddPeer(connection.peer);
     if (peer.dialing === connection) peer.dialing = null;
     peer.dials = 0;
@@ -489,6 +509,7 @@ class TcpNetwork implements RealNetwork {
         best = connection;
       }
     }
+    if (best !== peer.current) this.#bulk.hangUp(peer.number);
     peer.current = best;
     if (best !== null) this.#flushPeer(peer);
   }
@@ -503,7 +524,7 @@ class TcpNetwork implements RealNetwork {
       this.#logRefusal(connection, why);
     }
     const peer = this.#peers.get(connection.peer);
-    if (peer === undefined || connection.isInquiry) return;
+    if (peer === undefined || connection.isInquiry || connection.isBulk) return;
     if (peer.dialing === connection) {
       peer.dialing = null;
       // The peer cannot be reached. What was queued is lost; the senders retry.
@@ -546,15 +567,10 @@ class TcpNetwork implements RealNetwork {
       if (nowMs - stranger.lastReceivedMs > silenceMsMax)
         stranger.close({ code: "closed", detail: "silence" });
     }
-    for (const peer of this.#peers.values()) {
-      for (const connection of [...peer.connections]) {
-        if (nowMs - connection.lastReceivedMs > silenceMsMax && !stoodStill) {
-          connection.close({ code: "closed", detail: "silence" });
-        } else if (connection.usable && nowMs - connection.lastSentMs >= keepaliveEveryMs) {
-          connection.keepalive();
-        }
-      }
-    }
+    this.#bulk.prune(nowMs);
+    const regular = [...this.#peers.values()].flatMap((peer) => peer.connections);
+    for (const connection of [...regular, ...this.#bulk.all()])
+      connection.check(nowMs, !stoodStill);
   }
 }
 

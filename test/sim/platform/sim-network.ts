@@ -19,7 +19,7 @@ export interface LinkDials extends PacketDials {
   duplicateChance: number;
   /** Chance that a message is sent apart from its batch, and so may arrive out of order. */
   reorderChance: number;
-  /** Bandwidth limit, shared by all messages in this direction. */
+  /** Bandwidth limit in this direction. Bulk messages and the others each have it. */
   bytesPerSecond: number;
   /** Maximum extra delay of a reordered or duplicated message. */
   reorderMs: number;
@@ -69,6 +69,8 @@ interface Link {
   tcp: SimTcp;
   bytesInFlight: number;
   lastArrivalMs: number;
+  /** The same for bulk messages, which have a connection of their own. */
+  lastBulkArrivalMs: number;
   deliveredCount: number;
 }
 
@@ -372,14 +374,26 @@ export class SimNetwork {
         together.push(packet);
       }
     }
+    const isBulk = ({ message }: Packet) => message.isBulk === true && link.from !== link.to;
+    this.#stream(
+      link,
+      "lastArrivalMs",
+      together.filter((packet) => !isBulk(packet)),
+    );
+    for (const packet of together.filter(isBulk)) this.#stream(link, "lastBulkArrivalMs", [packet]);
+  }
+
+  /** Sends the packets in one piece, behind all earlier ones of their connection. */
+  #stream(link: Link, last: "lastArrivalMs" | "lastBulkArrivalMs", together: Packet[]): void {
     if (together.length === 0) return;
+    const [prng, { dials }] = [this.#prng, link];
     // A brick's messages to itself arrive on the next tick.
     const latencyMs = link.from === link.to ? 0 : this.#latencyMs(dials);
     const bytes = together.reduce((sum, packet) => sum + packet.bytes, 0);
     const onTheWireMs = link.from === link.to ? 0 : (bytes / dials.bytesPerSecond) * 1000;
-    const turnMs = Math.max(latencyMs, link.lastArrivalMs - this.#clock.nowMs);
+    const turnMs = Math.max(latencyMs, link[last] - this.#clock.nowMs);
     const { nowMs } = this.#clock;
-    const resendMs = link.tcp.delayMs(dials, prng, bytes, nowMs, link.lastArrivalMs - nowMs);
+    const resendMs = link.tcp.delayMs(dials, prng, bytes, nowMs, link[last] - nowMs);
     if (resendMs === null) {
       link.bytesInFlight -= bytes;
       this.stats.dropped += together.length;
@@ -387,7 +401,7 @@ export class SimNetwork {
       return;
     }
     const event = this.#arriveAfter(link, turnMs + onTheWireMs + resendMs, together);
-    link.lastArrivalMs = event.atMs;
+    link[last] = event.atMs;
   }
 
   #latencyMs(dials: LinkDials): number {
@@ -464,7 +478,12 @@ export class SimNetwork {
     if (link === undefined) {
       const dials = from === to ? healthyLink() : { ...this.defaults };
       const wire = new Wire(this, to);
-      const counts = { bytesInFlight: 0, lastArrivalMs: 0, deliveredCount: 0 };
+      const counts = {
+        bytesInFlight: 0,
+        lastArrivalMs: 0,
+        lastBulkArrivalMs: 0,
+        deliveredCount: 0,
+      };
       link = { from, to, dials, corked: [], held: [], wire, tcp: new SimTcp(), ...counts };
       this.#links.set(key, link);
     }

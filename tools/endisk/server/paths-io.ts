@@ -22,7 +22,7 @@ const probeMsMax = 4000;
 /** Enough packets to measure the loss, also if they are jumbo frames. */
 const probePackets = 80;
 const probeBytesMax = 768 * KiB;
-/** A link whose regular connection moves this much meanwhile is full rather than bad. */
+/** A link whose other connections move this much meanwhile is full rather than bad. */
 const busyBytesPerMs = MiB / 1000;
 /** Any path carries packets with so many bytes of data. */
 const smallPacketBytesMax = 1200;
@@ -88,9 +88,10 @@ export class RealPaths implements Paths {
   }
 
   #movedBytes(peer: BrickNumber): number {
-    const connection = this.#network.connections().find((it) => it.peer === peer);
-    const counts = tcpCounts(connection?.socket);
-    return counts === null ? 0 : counts.ackedBytes + counts.receivedBytes;
+    return this.#network
+      .connections()
+      .flatMap((it) => (it.peer === peer ? (tcpCounts(it.socket) ?? []) : []))
+      .reduce((sum, counts) => sum + counts.ackedBytes + counts.receivedBytes, 0);
   }
 
   async isOpen(address: string): Promise<boolean> {
