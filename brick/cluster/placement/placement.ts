@@ -42,7 +42,7 @@ const crowdedInDomain: Crowd = { least: 0, above: 1 / 32 };
 const usual: Wanted = { copies: 2 };
 
 /** The bricks of one chunk are among this many neighbours on the ring; see `orderNear`. */
-const windowBricks = 16;
+export const windowBricks = 16;
 
 interface Candidate {
   readonly number: BrickNumber;

@@ -4,7 +4,7 @@ import { ReadQueues } from "./read-queues.ts";
 const hedgeMsMin = 20;
 const hedgeMsMax = 1000;
 const writeHedgeMsMin = 300;
-/** After a timeout, a brick is the last choice for this long. */
+/** After a timeout or a hedged put, a brick is the last choice for this long. */
 const slowForMs = 2000;
 
 interface Health {
@@ -27,7 +27,7 @@ export class BrickLatency {
   answered(brick: BrickNumber, elapsedMs: number): void {
     const health = this.#bricks.get(brick);
     if (health === undefined) {
-      this.#add(brick, elapsedMs, 0);
+      this.#bricks.set(brick, { meanMs: elapsedMs, deviationMs: elapsedMs / 2, slowUntilMs: 0 });
       return;
     }
     health.deviationMs += (Math.abs(elapsedMs - health.meanMs) - health.deviationMs) / 4;
@@ -36,9 +36,8 @@ export class BrickLatency {
   }
 
   timedOut(brick: BrickNumber, nowMs: number): void {
-    const health = this.#bricks.get(brick);
-    if (health === undefined) this.#add(brick, this.#hedgeMsFirst, nowMs + slowForMs);
-    else health.slowUntilMs = nowMs + slowForMs;
+    const unknown = { meanMs: this.#hedgeMsFirst, deviationMs: 0, slowUntilMs: 0 };
+    this.#bricks.getOrInsert(brick, unknown).slowUntilMs = nowMs + slowForMs;
   }
 
   isSlow(brick: BrickNumber, nowMs: number): boolean {
@@ -59,9 +58,5 @@ export class BrickLatency {
    */
   writeHedgeAfterMs(brick: BrickNumber): number {
     return Math.max(writeHedgeMsMin, 4 * this.hedgeAfterMs(brick));
-  }
-
-  #add(brick: BrickNumber, meanMs: number, slowUntilMs: number): void {
-    this.#bricks.set(brick, { meanMs, deviationMs: meanMs / 2, slowUntilMs });
   }
 }

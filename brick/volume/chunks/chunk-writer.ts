@@ -60,6 +60,8 @@ export class ChunkWriter {
   readonly #window = new StoreWindow<Storing>();
   readonly #sender: PutSender;
   readonly #localCopyPolicy = new LocalCopyPolicy();
+  /** For each brick, the oldest put that it has answered since the last sweep, and when. */
+  readonly #answered = new Map<BrickNumber, { sinceMs: number; atMs: number }>();
   #sweep: TimerHandle | null = null;
   /** The cluster state at the last periodic check for slow requests. */
   #stateSeen: ClusterState | null = null;
@@ -93,6 +95,7 @@ export class ChunkWriter {
     this.#active.push(storing);
     this.#window.enter(
       this.#context.state(),
+      this.#context.platform.clock.nowMs(),
       storing,
       chunk.isRenewal || chunk.purpose === "upkeep",
     );
@@ -213,7 +216,8 @@ export class ChunkWriter {
   #orderOf(storing: Storing): readonly BrickNumber[] {
     const order = this.#placementOf(storing).orderNear(storing.runKey ?? storing.key);
     const preferred = storing.preferred?.filter((brick) => order.includes(brick));
-    return preferred === undefined ? order : [...new Set([...preferred, ...order])];
+    if (preferred !== undefined) return [...new Set([...preferred, ...order])];
+    return this.#sender.backlogs.relieve(this.#context.state(), order, storing.volume().copies);
   }
 
   /** The next brick to send the chunk to, besides those that are `expected` to store it. */
@@ -264,6 +268,7 @@ export class ChunkWriter {
     const asked: Asked = {
       brick,
       sinceMs,
+      movedMs: sinceMs,
       state: "waiting",
       alone: false,
       via: [],
@@ -279,6 +284,10 @@ export class ChunkWriter {
     const nowMs = platform.clock.nowMs();
     if (!inTime && !isPassedOn) health.timedOut(brick, nowMs);
     if (inTime && !this.#mayHoldBack(brick)) health.answered(brick, nowMs - sinceMs);
+    const askedMs = puts[0]!.asked.sinceMs;
+    if (inTime && askedMs <= (this.#answered.get(brick)?.sinceMs ?? askedMs)) {
+      this.#answered.set(brick, { sinceMs: askedMs, atMs: nowMs });
+    }
     const fit = statuses?.length === puts.length ? statuses : null;
     let garbageBytes = 0;
     for (const [at, put] of puts.entries()) {
@@ -301,7 +310,8 @@ export class ChunkWriter {
 
   #beginWaiting(): void {
     const state = this.#context.state();
-    for (const storing of this.#window.admit(state)) {
+    for (const storing of this.#window.admit(state, this.#context.platform.clock.nowMs())) {
+      storing.withLocalCopy = this.#localCopyPolicy.isWanted;
       storing.gcEpoch = state.gcEpoch;
       this.#advance(storing);
     }
@@ -360,11 +370,23 @@ export class ChunkWriter {
     });
   }
 
-  #isOverdue({ brick, sinceMs }: Asked, nowMs: number): boolean {
+  /**
+   * A brick that is merely busy answers the puts before this one, and a hedge would only add to the
+   * load. Answers to later puts do not count: this one is lost then, or stuck.
+   */
+  #noteProgress(asked: Asked): void {
+    for (const brick of [asked.brick, ...asked.via]) {
+      const answered = this.#answered.get(brick);
+      if (answered === undefined || answered.sinceMs > asked.sinceMs) continue;
+      asked.movedMs = Math.max(asked.movedMs, answered.atMs);
+    }
+  }
+
+  #isOverdue({ brick, movedMs }: Asked, nowMs: number): boolean {
     if (brickOf(this.#context.state(), brick)?.isBypassed) return true;
     // Do not hedge a throttled put: an extra copy would take space just when it is scarce.
     if (this.#mayHoldBack(brick)) return false;
-    return nowMs - sinceMs >= this.#context.health.writeHedgeAfterMs(brick);
+    return nowMs - movedMs >= this.#context.health.writeHedgeAfterMs(brick);
   }
 
   #replacementOf(storing: Storing, brick: BrickNumber): BrickNumber | null {
@@ -391,6 +413,7 @@ export class ChunkWriter {
     this.#stateSeen = state;
     for (const storing of [...this.#active]) {
       let mustAdvance = stateIsNew;
+      for (const asked of storing.asked) this.#noteProgress(asked);
       for (const asked of storing.asked) {
         if (this.#isStuckOnTheWay({ storing, asked }, nowMs))
           this.#resendDirectly({ storing, asked });
@@ -403,6 +426,8 @@ export class ChunkWriter {
         // Without another brick to ask, keep waiting for this one.
         if (this.#replacementOf(storing, asked.brick) === null) break;
         asked.state = "hedged";
+        // Further chunks for a silent brick would fill the window that all volumes share.
+        this.#context.health.timedOut(asked.brick, nowMs);
         this.#context.stats.writeHedges += 1;
         this.#context.platform.trace("chunk.hedged", { brick: asked.brick });
         mustAdvance = true;
@@ -414,6 +439,7 @@ export class ChunkWriter {
       }
       if (mustAdvance) this.#advance(storing);
     }
+    this.#answered.clear();
   }
 }
 

@@ -21,6 +21,7 @@ import { shareMachine } from "../../cluster/placement/machines.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import { hasFeature } from "../../rpc/feature-level.ts";
 import type { BrickNumber } from "../../sizes.ts";
+import { Backlogs } from "./backlogs.ts";
 import type { ChunkContext } from "./chunk-context.ts";
 import type { LocalCopyPolicy } from "./local-copy-policy.ts";
 import type { Asked, Storing } from "./storing.ts";
@@ -53,6 +54,7 @@ type Chain = readonly Put[];
  * on to the next (docs/internals/large-writes.md).
  */
 export class PutSender {
+  readonly backlogs: Backlogs;
   readonly #context: ChunkContext;
   readonly #localCopyPolicy: LocalCopyPolicy;
   readonly #answered: (reply: PutsReply) => void;
@@ -64,6 +66,7 @@ export class PutSender {
     localCopyPolicy: LocalCopyPolicy,
     answered: (reply: PutsReply) => void,
   ) {
+    this.backlogs = new Backlogs(context.self);
     this.#context = context;
     this.#localCopyPolicy = localCopyPolicy;
     this.#answered = answered;
@@ -88,6 +91,7 @@ export class PutSender {
   resendDirectly(put: Put): void {
     const { asked } = put;
     asked.sinceMs = this.#context.platform.clock.nowMs();
+    asked.movedMs = asked.sinceMs;
     asked.via = [];
     asked.isResent = true;
     this.#directUntilMs.set(asked.brick, asked.sinceMs + directForMs);
@@ -168,10 +172,12 @@ export class PutSender {
     const { platform, self } = this.#context;
     const { brick, via } = puts[0]!.asked;
     const sinceMs = platform.clock.nowMs();
-    const localBytes =
-      brick === self ? puts.reduce((sum, { storing }) => sum + storing.lengthBytes, 0) : 0;
+    const bytes = puts.reduce((sum, { storing }) => sum + storing.lengthBytes, 0);
+    const localBytes = brick === self ? bytes : 0;
+    this.backlogs.add(brick, bytes);
     this.#localCopyPolicy.putSent(localBytes);
     return (reply: CallReply) => {
+      this.backlogs.add(brick, -bytes);
       this.#localCopyPolicy.putAnswered(localBytes);
       const statuses = reply.ok ? decode(reply.body) : null;
       const isPassedOn = via.length > 0;

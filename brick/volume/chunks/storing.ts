@@ -26,6 +26,8 @@ export interface Copies extends Wanted {
 export interface Asked {
   readonly brick: BrickNumber;
   sinceMs: number;
+  /** When the put was sent, or one that was ahead of it in the same queue was last answered. */
+  movedMs: number;
   state: "waiting" | "hedged" | "refused" | "late";
   /**
    * Set after a `bad` reply. The chunk is then sent in its own message, whose checksum covers the
@@ -73,7 +75,7 @@ export class Storing {
   gcEpoch: number;
   readonly volume: () => Copies;
   /** Whether the local brick should take a copy, regardless of the key's placement. */
-  readonly withLocalCopy: boolean;
+  withLocalCopy: boolean;
   /** The key that places the chunk, if it is a part of a run; see `runKeyOf`. */
   runKey: Buffer | null = null;
   readonly send: ChunkToStore["send"];
