@@ -37,6 +37,7 @@ export const hardwareJobs: readonly Job[] = [
   job("write-64k-d1", "randwrite", 64 * KiB, 1),
   job("write-1m", "randwrite", MiB, 8),
   bulkJob,
+  job("write-1m-d64", "randwrite", MiB, 64),
 ];
 
 export interface Scenario {
