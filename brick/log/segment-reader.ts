@@ -14,14 +14,14 @@ const unreadable = Buffer.alloc(batchAlignBytes, 0xff);
  */
 export class SegmentReader {
   readonly sizeBytes: number;
-  readonly #file: DiskFile;
+  readonly #file: Pick<DiskFile, "read">;
   readonly #reuses: boolean;
   /** The offsets of the pages that could not be read. */
   readonly #unreadable = new Set<number>();
   #window: Buffer = nothing;
   #windowFrom = 0;
 
-  constructor(file: DiskFile, sizeBytes: number, { reuses = false } = {}) {
+  constructor(file: Pick<DiskFile, "read">, sizeBytes: number, { reuses = false } = {}) {
     this.#file = file;
     this.sizeBytes = sizeBytes;
     this.#reuses = reuses;

@@ -14,7 +14,8 @@ import type { Segment } from "../../log/segment.ts";
 import type { SegmentFiles } from "../../log/segment-files.ts";
 import { SegmentReader } from "../../log/segment-reader.ts";
 import type { SegmentTable } from "../../log/segment-table.ts";
-import { type Clock, DiskError, type DiskFile } from "../../platform/platform.ts";
+import { giveBack, isLent, LentMemory } from "../../memory/lent-memory.ts";
+import { type Clock, DiskError } from "../../platform/platform.ts";
 import { ShortTurns } from "../../platform/short-turns.ts";
 import { type ChunkIndex, keyName } from "../index/chunk-index.ts";
 import { type ChunkEntry, chunkEntry, isSameLocation } from "../index/store-keys.ts";
@@ -114,18 +115,15 @@ export class SegmentCleaner {
     const segment = this.#currentSegment(liveBytesMax);
     if (segment === null) return { ...step, isIdle: true };
     const fromBytes = this.#atBytes;
-    const copyLive = async (file: DiskFile) => {
-      const reader = new SegmentReader(file, segment.flushedBytes, { reuses: true });
-      const chunks = await this.#readChunks(segment, reader, budgetBytes);
+    const memory = new LentMemory();
+    try {
+      const chunks = await this.#readChunks(segment, budgetBytes, memory);
       const live = await this.#verified(segment, await this.#findLive(segment, chunks));
       // Append all copies in one turn, so that they share one batch and one flush.
       const copied = await Promise.all(live.map((found) => this.copy(found)));
       for (const { chunk } of live) step.copiedBytes += chunk.lengthBytes;
-      reader.end();
-      return !copied.includes(false);
-    };
-    try {
-      step.isIdle = !(await this.#deps.files.with(segment.number, copyLive, { passing: true }));
+      step.isIdle = copied.includes(false);
+      memory.release();
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       this.#markUncleanable(segment);
@@ -160,24 +158,35 @@ export class SegmentCleaner {
     this.#segment = null;
   }
 
-  /** Reads the next batches and returns their chunks, in the reader's memory. */
+  /** Reads the batches that begin within `budgetBytes`, and returns their chunks, in `memory`. */
   async #readChunks(
     segment: Segment,
-    reader: SegmentReader,
     budgetBytes: number,
+    memory: LentMemory,
   ): Promise<ReadChunk[]> {
     const { salt } = this.#identity;
+    const { number, flushedBytes } = segment;
+    const { files } = this.#deps;
+    const reader = new SegmentReader({ read: files.readChunk.bind(files, number) }, flushedBytes);
+    const read = async (offsetBytes: number, lengthBytes: number) => {
+      const bytes = await reader.readWhole(offsetBytes, lengthBytes);
+      if (isLent(bytes)) memory.add(() => giveBack(bytes));
+      return bytes;
+    };
     const fromBytes = this.#atBytes;
-    const first = this.#headerAt(segment, await reader.read(fromBytes, batchAlignBytes));
-    const window = await reader.read(fromBytes, Math.max(budgetBytes, first?.lengthBytes ?? 0));
+    const wantedBytes = alignUp(Math.max(1, budgetBytes), batchAlignBytes);
+    const window = await read(fromBytes, Math.min(wantedBytes, flushedBytes - fromBytes));
     const chunks: ReadChunk[] = [];
     // A truncated file has nothing more to copy.
-    if (window.length === 0) this.#atBytes = segment.flushedBytes;
+    if (window.length === 0) this.#atBytes = flushedBytes;
     while (this.#atBytes < fromBytes + window.length && segment.epoch === this.#epoch) {
       const batchAt = this.#atBytes;
-      const bytes = window.subarray(batchAt - fromBytes);
+      let bytes = window.subarray(batchAt - fromBytes);
       const header = this.#headerAt(segment, bytes);
-      if (header !== null && header.lengthBytes > bytes.length && batchAt > fromBytes) break;
+      const restBytes = (header?.lengthBytes ?? 0) - bytes.length;
+      if (restBytes > 0) {
+        bytes = Buffer.concat([bytes, await read(batchAt + bytes.length, restBytes)]);
+      }
       // Chunks in damaged pages are not moved, so their segment stays in use.
       const lengthBytes = alignUp(header?.lengthBytes ?? 1, batchAlignBytes);
       this.#atBytes += lengthBytes;

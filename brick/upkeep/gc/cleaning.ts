@@ -1,14 +1,16 @@
 import type { Clock } from "../../platform/platform.ts";
 import type { Worker } from "../../platform/workers.ts";
-import { MiB } from "../../sizes.ts";
+import { KiB, MiB } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import type { LogNeed } from "../../store/store-upkeep.ts";
 import type { GcOptions } from "./gc-options.ts";
 
-const stepBytes = 1 * MiB;
+/** Hosts' commits queue behind a step's read, so even steps cost them less than bursts. */
+const stepBytes = 256 * KiB;
+const restingStepBytes = 1 * MiB;
 /** A step waits for a host's commit. So the further the log is from its goal, the more it reads. */
 const stepBytesMax = 4 * MiB;
-const stepBytesPerDeficit = 16 * MiB;
+const stepBytesPerDeficit = 8 * MiB;
 /** The pause while there is nothing to clean, and while writes may soon change that. */
 const idleMs = 500;
 const alertMs = 50;
@@ -55,7 +57,7 @@ export class Cleaning {
       if ((await upkeep.recycle()) > 0 || worker.isStopped) return 0;
       if (!isWanted) return pauseMs;
     }
-    const step = await upkeep.cleanStep(this.#stepBytes(), liveShareMax[need], need);
+    const step = await upkeep.cleanStep(this.#stepBytes(need), liveShareMax[need], need);
     gauge.mayClean = need !== "awaited" || !step.isIdle;
     if (step.isIdle) return pauseMs;
     worker.noteProgress();
@@ -77,7 +79,8 @@ export class Cleaning {
     return lackingBytes / (goalBytes - gauge.cleaningBandBytes());
   }
 
-  #stepBytes(): number {
+  #stepBytes(need: LogNeed): number {
+    if (need === "none") return restingStepBytes;
     const steps = Math.ceil((this.#deficit() * stepBytesPerDeficit) / stepBytes);
     return Math.min(stepBytesMax, Math.max(1, steps) * stepBytes);
   }
