@@ -10,7 +10,7 @@ import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
 import { debtOfRecord, mappedInRecord } from "../../map/table/grain-splice.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
-import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
+import { grainBytes, KiB, MiB, sectorBytes, sectorsPerGrain } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import { type MapWalk, type Page, runTasks, type WalkOf } from "../walk/map-walk.ts";
 import { ChunkMaker } from "./chunk-maker.ts";
@@ -40,12 +40,14 @@ import { readRecords } from "./rewrite-records.ts";
 
 /** A batch shares its messages, disk reads and flushes. */
 const batchBytesMax = 1 * MiB;
+/** Hosts' commits queue behind a batch, so an even trickle costs them less than bursts. */
+const batchBytesMin = 256 * KiB;
 /** The old chunks are in memory too, and may be mostly hidden. */
 const batchSourceBytesMax = 4 * MiB;
 const batchGrainsMax = 32;
 const batchesMax = 4;
-/** One more batch is in flight for each such share by which the debt exceeds its budget. */
-const excessPerBatch = 1 / 50;
+/** The bytes in flight grow with the share by which the debt exceeds its budget, up to this. */
+const fullPaceExcess = 0.16;
 /** On small bricks a page can hold much of the debt. Its rest is passed below this excess. */
 const excessMin = 0.9;
 /** Batches in flight are also capped at the bytes that the throttle admits in this time. */
@@ -324,13 +326,18 @@ export class Compactor {
 
   /** Throttled stores time out, and a batch that is half stored frees nothing. */
   #pace(mode: Mode): { batchBytes: number; batchCount: number } {
-    const bytes = Math.max(
+    const admittedBytes = Math.max(
       2 * grainBytes,
       this.#deps.store.gauge.bytesPerSecond(true) * inFlightSeconds,
     );
-    const wanted = mode === "review" ? 1 : Math.ceil((this.totals.excess - 1) / excessPerBatch);
-    const batchCount = Math.max(1, Math.min(batchesMax, wanted, Math.floor(bytes / batchBytesMax)));
-    return { batchBytes: Math.min(batchBytesMax, bytes), batchCount };
+    if (mode === "review") {
+      return { batchBytes: Math.min(batchBytesMax, admittedBytes), batchCount: 1 };
+    }
+    const pace = Math.min(1, (this.totals.excess - 1) / fullPaceExcess);
+    const wantedBytes = Math.max(batchBytesMin, pace * batchesMax * batchBytesMax);
+    const bytes = Math.min(wantedBytes, admittedBytes);
+    const batchCount = Math.max(1, Math.min(batchesMax, Math.round(bytes / batchBytesMin)));
+    return { batchBytes: bytes / batchCount, batchCount };
   }
 
   async #compact(walk: CompactionWalk, batch: readonly Compaction[], mode: Mode): Promise<void> {
