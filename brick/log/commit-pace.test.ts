@@ -66,3 +66,23 @@ test("rounds need steadily slow flushes, and a sick disk does not make their wai
   pace.noteFlush(0.5, 4096);
   assert.equal(pace.slowFlushMs, 0);
 });
+
+test("several writes wait for the disk's reads, but not for long, and a lone one does not", () => {
+  const pace = paceInRounds();
+  pace.readingBytes = MiB;
+  assert.equal(pace.waitMs(0), 0);
+  pace.countQueued({}, 1);
+  assert.deepEqual([pace.waitMs(10), pace.waitMs(13), pace.waitMs(14)], [4, 1, 0]);
+  pace.noteBegun();
+  assert.equal(pace.waitMs(20), 4);
+  pace.readingBytes = 4 * KiB;
+  assert.equal(pace.waitMs(21), 0);
+});
+
+test("a round that has ended does not wait for the disk's reads", () => {
+  const pace = paceInRounds(1);
+  pace.countQueued({}, 1);
+  pace.readingBytes = MiB;
+  pace.endRound(1, false);
+  assert.equal(pace.waitMs(0), 0);
+});

@@ -15,6 +15,9 @@ const backgroundWaitMsMax = 100;
 const steadyCommits = 16;
 /** Hosts' writes wait by flush times, but no sound disk's flush takes longer than this. */
 const soundFlushMsMax = 20;
+/** A commit waits while so much is being read, but only for so many flush times. */
+const busyReadBytes = 64 * KiB;
+const readWaitFlushes = 2;
 
 export interface Urgency {
   /** True if no host waits for the record, as with a copy made by repair. */
@@ -32,7 +35,10 @@ export interface Urgency {
 export class CommitPace {
   /** About the time of a short commit on an idle disk. It falls at once, and rises slowly. */
   flushMs = 0;
+  /** The bytes of chunks that the disk has yet to read. */
+  readingBytes = 0;
   #slowCommitCount = 0;
+  #readWaitSinceMs: number | null = null;
   readonly #rounds = new ExpectedRounds();
   /** The queued records that hosts wait for. */
   #urgentCount = 0;
@@ -67,6 +73,7 @@ export class CommitPace {
 
   /** Call when a commit has taken its records. If it has left some, their round needs another. */
   noteBegun(): void {
+    this.#readWaitSinceMs = null;
     if (this.#urgentCount === 0) this.#rounds.expectNext();
   }
 
@@ -76,10 +83,24 @@ export class CommitPace {
 
   /** How long the next commit should wait for more records. It begins at 0 or less. */
   waitMs(nowMs: number): number {
-    if (this.#urgentCount > 0) return this.#rounds.waitMs(nowMs, this.slowFlushMs);
+    if (this.#urgentCount > 0) {
+      return Math.max(this.#rounds.waitMs(nowMs, this.slowFlushMs), this.#readWaitMs(nowMs));
+    }
     if (!this.isFlushSlow) return 0;
     const waitMs = Math.min(backgroundWaitMsMax, backgroundWaitFlushes * this.flushMs);
     return this.#urgentCommitMs + waitMs - nowMs;
+  }
+
+  /**
+   * A flush begins only when the disk has finished its reads. A batch that is formed after them
+   * ends no later, and also has the writes that arrived meanwhile. That gains a tenth on used
+   * bricks. A lone write has no others to expect, and neither has a round that has ended.
+   */
+  #readWaitMs(nowMs: number): number {
+    if (this.readingBytes < busyReadBytes || this.#urgentCount < 2) return 0;
+    if (this.#rounds.areAnnounced) return 0;
+    this.#readWaitSinceMs ??= nowMs;
+    return this.#readWaitSinceMs + readWaitFlushes * this.slowFlushMs - nowMs;
   }
 }
 

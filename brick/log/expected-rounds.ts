@@ -15,6 +15,10 @@ export class ExpectedRounds {
   readonly #ended = new Set<BrickNumber>();
   #waitingSinceMs: number | null = null;
 
+  get areAnnounced(): boolean {
+    return this.#open.size + this.#ended.size > 0;
+  }
+
   /** Call when all entries of the gateway's round are in the log. */
   end(gateway: BrickNumber, isLast: boolean): void {
     this.#open.delete(gateway);

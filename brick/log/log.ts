@@ -124,6 +124,10 @@ export class Log {
     this.#end = end;
     this.#answeredEnd = end;
     segments.onChange = () => this.#wake();
+    files.countReading = (bytes) => {
+      this.pace.readingBytes += bytes;
+      if (bytes < 0 && this.#waitTimer !== null) this.#wake();
+    };
   }
 
   /** The log position up to which all `done` callbacks have run. Null while some are running. */

@@ -60,6 +60,8 @@ interface UseOptions {
 export class SegmentFiles {
   /** Once the store runs, `change` waits for space by this. */
   withSpace: WithSpace = (change) => change();
+  /** Called with the length of each read of chunks as it begins, and negated as it ends. */
+  countReading: (bytes: number) => void = () => {};
   readonly #disk: Disk;
   readonly #open = new Map<number, OpenFile>();
   /** Goes round `#open`, so that each choice of a file to close compares other files. */
@@ -212,10 +214,15 @@ export class SegmentFiles {
     return lengthBytes >= passingBytesMin && !this.#writing.has(segment);
   }
 
-  readChunk(segment: number, offsetBytes: number, lengthBytes: number): Promise<Buffer> {
+  async readChunk(segment: number, offsetBytes: number, lengthBytes: number): Promise<Buffer> {
     this.#readCount += 1;
     const passing = this.#bypassesCache(segment, lengthBytes);
-    return this.with(segment, (file) => file.read(offsetBytes, lengthBytes), { passing });
+    this.countReading(lengthBytes);
+    try {
+      return await this.with(segment, (file) => file.read(offsetBytes, lengthBytes), { passing });
+    } finally {
+      this.countReading(-lengthBytes);
+    }
   }
 
   /** See `DiskFile.readNow`; also null if the file is not open, or the read bypasses the cache. */
