@@ -193,7 +193,7 @@ export async function startCeph(
       return ceph.pids;
     },
     metrics: async () => new Map(),
-    failovers: () => ceph.osdMapEpoch(),
+    failovers: () => ceph.failureCount(),
     killLastMachine: () => ceph.killLastOsd(),
     giveUpKilledMachine: () => ceph.giveUpKilledOsd(),
     rebuiltBytes: () => ceph.recoveredBytes(),

@@ -102,9 +102,10 @@ export class Ceph {
     return (await Promise.all(ofEach)).reduce((total, bytes) => total + bytes, 0);
   }
 
-  /** It grows whenever an OSD counts as down, or as up again. */
-  async osdMapEpoch(): Promise<number> {
-    return JSON.parse(await this.#run("ceph", ["osd", "stat", "--format=json"])).epoch;
+  /** How often the monitor has declared an OSD failed. */
+  async failureCount(): Promise<number> {
+    const log = await this.#run("ceph", ["log", "last", "10000"]);
+    return log.match(/osd\.\d+ (failed \(|marked down)/g)?.length ?? 0;
   }
 
   get #osdCount(): number {
