@@ -1,5 +1,6 @@
 import { type BrickNumber, KiB } from "../sizes.ts";
 import { ExpectedRounds } from "./expected-rounds.ts";
+import { SlotTransfer } from "./slot-transfer.ts";
 
 /** From this flush time on, waiting for a shared flush costs less than a flush of one's own. */
 const slowFlushMs = 1;
@@ -37,6 +38,7 @@ export class CommitPace {
   flushMs = 0;
   /** The bytes of chunks that the disk has yet to read. */
   readingBytes = 0;
+  readonly transfer = new SlotTransfer();
   #slowCommitCount = 0;
   #readWaitSinceMs: number | null = null;
   readonly #rounds = new ExpectedRounds();

@@ -8,7 +8,7 @@ import { alignUp, batchAlignBytes, batchHeaderBytes, recordBytesInBatch } from "
 import type { CommitPace, Urgency } from "./commit-pace.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 import type { Segments } from "./segments.ts";
-import { type SideWrite, writeSharingFlush } from "./side-writes.ts";
+import { SharedFlush, type SideWrite } from "./side-writes.ts";
 import type { Claim } from "./space-claims.ts";
 
 const slowFlushMs = 500;
@@ -28,8 +28,6 @@ export interface LogRecord extends BatchRecord, Urgency {
   readonly stream: number;
   /** A write elsewhere that is part of the record. The commit ends only once that is durable. */
   readonly alongside?: Promise<void>;
-  /** Such a write that has not begun. The commit makes it, so that one flush serves both. */
-  readonly sideWrite?: SideWrite;
   /**
    * Called once, with the record's location when it is durable, or with null if it was refused.
    * Records complete in append order, except that control records (needed for failover) may
@@ -62,6 +60,12 @@ export interface LogCounters {
   /** With the slots that the records name, since a replay reads those too. */
   writtenBytes: number;
   refused: number;
+}
+
+/** The records of one commit. Those that are not in `written` are refused. */
+interface Taken {
+  readonly records: LogRecord[];
+  readonly written: LogRecord[];
 }
 
 const zeroPage = Buffer.alloc(batchAlignBytes);
@@ -98,6 +102,8 @@ export class Log {
   #queuedSinceMs = 0;
   /** Runs while the next commit waits for more records. */
   #waitTimer: TimerHandle | null = null;
+  /** The slots of the next commit. */
+  #slots: SharedFlush | null = null;
   #isHurried = false;
   #isBeginDue = false;
   #isCommitting = false;
@@ -141,6 +147,15 @@ export class Log {
     this.#queue.push(record);
     this.#countQueued(record, 1);
     this.#wake();
+  }
+
+  /**
+   * Makes the writes in the next commit, so that one flush serves all. The caller must at once
+   * append the records that name them, with the result as `alongside`.
+   */
+  shareFlush(writes: readonly SideWrite[]): Promise<void> {
+    this.#slots ??= new SharedFlush(this.#platform.clock, this.#files);
+    return this.#slots.add(writes);
   }
 
   /** The next commit does not wait for a host's record. Call it when a host waits elsewhere. */
@@ -195,17 +210,30 @@ export class Log {
   #begin(): void {
     if (this.#isCommitting || this.#waitsForMore()) return;
     const taken = this.#takeBatch();
+    const slots = this.#slots;
+    this.#slots = null;
+    // Without a batch the slots must become durable too, or their records could never be refused.
+    if (taken.written.length === 0) void slots?.end();
     if (taken.records.length === 0) return;
     this.#isCommitting = true;
     this.#isHurried = false;
     this.pace.noteBegun();
-    this.#commit(taken).catch((error: unknown) => this.#platform.crash(error));
+    this.#commit(taken, slots).catch((error: unknown) => this.#platform.crash(error));
   }
 
-  /** Whether the next commit is put off. Each new record asks again, and so does a timer. */
+  /**
+   * Whether the next batch is put off: first for more records, and then while the disk is busy with
+   * its slots. Each new record asks again, and so does a timer.
+   */
   #waitsForMore(): boolean {
     const { clock } = this.#platform;
-    const waitMs = this.#isHurried ? 0 : this.pace.waitMs(clock.nowMs());
+    const hasBegun = this.#slots !== null && this.#slots.begunBytes > 0;
+    let waitMs = this.#isHurried || hasBegun ? 0 : this.pace.waitMs(clock.nowMs());
+    if (waitMs <= 0 && this.#slots !== null) {
+      if (!hasBegun) this.pace.transfer.noteBegun(clock.nowMs());
+      this.#slots.beginWrites();
+      waitMs = this.pace.transfer.waitMs(clock.nowMs(), this.#slots.begunBytes);
+    }
     this.#waitTimer?.cancel();
     this.#waitTimer = null;
     if (waitMs <= 0) return false;
@@ -216,8 +244,8 @@ export class Log {
     return true;
   }
 
-  /** Takes the next batch off the queue. Records that are not in `written` are refused. */
-  #takeBatch(): { records: LogRecord[]; written: LogRecord[] } {
+  /** Takes the next batch off the queue. */
+  #takeBatch(): Taken {
     const records: LogRecord[] = [];
     const written: LogRecord[] = [];
     let bytes = batchHeaderBytes;
@@ -289,9 +317,8 @@ export class Log {
     return pages <= batchBytesMax && this.#segments.fits(pages, "control");
   }
 
-  async #commit(taken: { records: LogRecord[]; written: LogRecord[] }): Promise<void> {
-    const { records, written } = taken;
-    const locations = written.length === 0 ? [] : await this.#write(written);
+  async #commit({ records, written }: Taken, slots: SharedFlush | null): Promise<void> {
+    const locations = written.length === 0 ? [] : await this.#write(written, slots);
     this.#isInCallbacks = true;
     let writtenAt = 0;
     for (const record of records) {
@@ -312,7 +339,10 @@ export class Log {
   }
 
   /** Writes and flushes a batch. Without space it waits, and any other failure stops the brick. */
-  async #write(written: readonly LogRecord[]): Promise<RecordLocation[]> {
+  async #write(
+    written: readonly LogRecord[],
+    slots: SharedFlush | null,
+  ): Promise<RecordLocation[]> {
     const segment = this.#segments.table.current;
     const { brick, boot, salt } = this.#identity;
     const { position, previousChecksum } = this.#end;
@@ -338,9 +368,11 @@ export class Log {
       });
       this.pace.noteFlush(clock.nowMs() - beginMs, batch.paddedBytes);
     };
-    const sideWrites = written.flatMap(({ sideWrite }) => sideWrite ?? []);
-    if (sideWrites.length === 0) await writeBatch();
-    else await writeSharingFlush(clock, this.#files, sideWrites, writeBatch);
+    if (slots === null) await writeBatch();
+    else {
+      await slots.end(writeBatch);
+      this.pace.transfer.noteDone(clock.nowMs() - this.pace.flushMs, slots.begunBytes);
+    }
     for (const { alongside } of written) if (alongside !== undefined) await alongside;
     const flushMs = clock.nowMs() - startMs;
     this.flushLatency.observe(flushMs);

@@ -1,7 +1,9 @@
+import { assert } from "../assert.ts";
+import { totalBytes } from "../memory/parts.ts";
 import type { Clock, DiskFile } from "../platform/platform.ts";
 import type { SegmentFiles } from "./segment-files.ts";
 
-/** A sound disk takes the most slots that are written at a time, 4 MiB, well within this time. */
+/** A sound disk takes the most slots that are written at a time, 8 MiB, within this time. */
 const cachedMsMax = 100;
 
 /** Bytes for neighbouring slots, which a record of the log names. */
@@ -43,28 +45,63 @@ export async function writeBeside(
 }
 
 /**
- * Writes the slots, then the batch, and then syncs the slots, so that one flush serves all. On a
- * disk that is slow for every call, these steps would add up. So if the first is late, the slots
- * and the batch go on side by side.
+ * The slots that share one commit's flush. They are written, then the batch is, and then they are
+ * synced. Further slots may join until the batch begins.
  */
-export async function writeSharingFlush(
-  clock: Clock,
-  files: SegmentFiles,
-  writes: readonly SideWrite[],
-  writeBatch: () => Promise<void>,
-): Promise<void> {
-  const batchMayBegin = Promise.withResolvers<void>();
-  const batch = batchMayBegin.promise.then(writeBatch);
-  let isLate = false;
-  const timer = clock.after(cachedMsMax, () => {
-    isLate = true;
-    batchMayBegin.resolve();
-  });
-  const slots = writeBeside(files, writes, async () => {
-    if (isLate) return;
+export class SharedFlush {
+  /** The bytes whose writes have begun. */
+  begunBytes = 0;
+  readonly #clock: Clock;
+  readonly #files: SegmentFiles;
+  readonly #waiting: SideWrite[] = [];
+  readonly #written: Promise<void>[] = [];
+  readonly #maySync = Promise.withResolvers<void>();
+  /** The syncs of the writes that began last. They follow those of all earlier writes. */
+  #synced = this.#maySync.promise;
+  readonly #durable = Promise.withResolvers<void>();
+
+  constructor(clock: Clock, files: SegmentFiles) {
+    this.#clock = clock;
+    this.#files = files;
+  }
+
+  /** Resolves once all writes are durable, also those that are added later. */
+  add(writes: readonly SideWrite[]): Promise<void> {
+    this.#waiting.push(...writes);
+    return this.#durable.promise;
+  }
+
+  /** Begins the writes that were added since the last call. */
+  beginWrites(): void {
+    const writes = this.#waiting.splice(0);
+    if (writes.length === 0) return;
+    const written = Promise.withResolvers<void>();
+    const earlier = this.#synced;
+    this.#written.push(written.promise);
+    this.#synced = writeBeside(this.#files, writes, () => {
+      written.resolve();
+      return earlier;
+    });
+    this.#synced.catch(this.#durable.reject);
+    this.begunBytes += totalBytes(writes.flatMap(({ parts }) => parts));
+  }
+
+  /**
+   * Writes the batch once the disk has taken the slots, and then lets them be synced. On a disk that
+   * is slow for every call, these steps would add up. So if the first is late, the slots and the
+   * batch go on side by side.
+   */
+  async end(writeBatch: () => Promise<void> = async () => {}): Promise<void> {
+    assert(this.#waiting.length === 0, "all slots have begun before their batch");
+    this.#durable.resolve(this.#synced);
+    const mayBegin = Promise.withResolvers<void>();
+    const timer = this.#clock.after(cachedMsMax, () => {
+      this.#maySync.resolve();
+      mayBegin.resolve();
+    });
+    await Promise.race([mayBegin.promise, Promise.all(this.#written)]);
     timer.cancel();
-    batchMayBegin.resolve();
-    await batch;
-  });
-  await Promise.all([slots, batch]);
+    await writeBatch();
+    this.#maySync.resolve();
+  }
 }

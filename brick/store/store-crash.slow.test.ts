@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { sized } from "../../test/tiers/run-size.ts";
 import { Prng } from "../platform/prng.ts";
 import { exploreCrashes, type StateCounts } from "./testing/crash-states.ts";
-import { recordCarried, recordSlots } from "./testing/slot-recording.ts";
+import { recordCarried, recordOpenCommits, recordSlots } from "./testing/slot-recording.ts";
 import {
   operationNames,
   recordSequence,
@@ -54,6 +54,14 @@ test("no power cut in the life of slots loses a chunk or a slot", () =>
 
 test("no power cut loses a chunk whose slot shares the flush of its commit", () =>
   cutLifeOfSlots({ isFlushSlow: true }));
+
+test("no power cut loses a chunk whose slot joins an open commit", async () => {
+  const prng = new Prng(5);
+  const counts: StateCounts = new Map();
+  const options = { statesPerCut: sized({ gate: 3, release: 16 }), cutShare: 1, workShare: 0.2 };
+  await exploreCrashes(await recordOpenCommits(prng), options, { prng, counts, name: "open" });
+  assert.ok(counts.has("slots write"));
+});
 
 test("no power cut loses a chunk on its way from a map record to a slot", async () => {
   const prng = new Prng(5);

@@ -4,7 +4,11 @@ import {
   type StateCounts,
   writesOf,
 } from "../../brick/store/testing/crash-states.ts";
-import { recordCarried, recordSlots } from "../../brick/store/testing/slot-recording.ts";
+import {
+  recordCarried,
+  recordOpenCommits,
+  recordSlots,
+} from "../../brick/store/testing/slot-recording.ts";
 import {
   recordSequence,
   recordStore,
@@ -61,7 +65,9 @@ async function inSlots(prng: Prng, name: string, print: (line: string) => void):
   for (const isFlushSlow of [false, true]) {
     await exploreCrashes(await recordSlots(prng, isFlushSlow), options, { prng, counts, name });
   }
-  await exploreCrashes(await recordCarried(prng), options, { prng, counts, name });
+  for (const record of [recordOpenCommits, recordCarried]) {
+    await exploreCrashes(await record(prng), options, { prng, counts, name });
+  }
   return printed(counts, print);
 }
 

@@ -309,8 +309,8 @@ const logging = inFile("test/sim/rules/log.test.ts", [
   {
     name: "a brick goes on after a failed flush",
     file: "brick/log/log.ts",
-    text: "this.#commit(taken).catch((error: unknown) => this.#platform.crash(error));",
-    instead: "this.#commit(taken).catch(() => {});",
+    text: "this.#commit(taken, slots).catch((error: unknown) => this.#platform.crash(error));",
+    instead: "this.#commit(taken, slots).catch(() => {});",
     scenario: "a failed flush stops the brick, and the waiting write is not answered",
   },
 ]);

@@ -29,8 +29,8 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: a put is answered before its slot is durable",
       file: "brick/store/slots/slot-writer.ts",
-      text: "{ alongside: written }",
-      instead: "{}",
+      text: "this.#name(write, written)",
+      instead: "this.#name(write, Promise.resolve())",
       scenario: "no power cut in the life of slots loses a chunk or a slot",
     },
     {
@@ -43,16 +43,23 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: a shared commit ends with the flush of the log",
       file: "brick/log/side-writes.ts",
-      text: "await Promise.all([slots, batch]);",
-      instead: "await batch;",
+      text: "this.#durable.resolve(this.#synced);",
+      instead: "this.#durable.resolve();",
       scenario: "no power cut loses a chunk whose slot shares the flush of its commit",
+    },
+    {
+      name: "slots: a commit does not wait for the slots that joined it",
+      file: "brick/log/side-writes.ts",
+      text: "this.#synced.catch(this.#durable.reject);",
+      instead: "this.#durable.resolve(this.#synced);",
+      scenario: "no power cut loses a chunk whose slot joins an open commit",
     },
     {
       name: "slots: a put is answered before its record is durable",
       file: "brick/store/slots/slot-writer.ts",
       text: "log.append({",
       instead:
-        "slots.alongside?.then(() => this.#answer({ first, records: records.splice(0) }, true));\n" +
+        "alongside.then(() => this.#answer({ first, records: records.splice(0) }, true));\n" +
         "log.append({",
       scenario: "no power cut in the life of slots loses a chunk or a slot",
     },
@@ -156,8 +163,8 @@ export const slotMutants: readonly Mutant[] = [
     {
       name: "slots: a shared commit does not wait for its batch",
       file: "brick/log/side-writes.ts",
-      text: "await Promise.all([slots, batch]);",
-      instead: "await slots;",
+      text: "await writeBatch();",
+      instead: "void writeBatch();",
       scenario: "where even writes are slow, neither slots nor batch wait for the other",
     },
     {

@@ -15,6 +15,9 @@ import { encodeSlotRecord } from "./slot-record.ts";
 const growthWaitMs = 100;
 /** The most slots that are being written: 4 MiB. The log's commits queue behind them. */
 const writingSlotsMax = 64;
+/** A flush this slow costs a seek. Runs of 8 MiB then keep two thirds of the disk's speed. */
+const seekingFlushMs = 6;
+const seekingSlotsMax = 128;
 
 interface SlotWriterDeps {
   readonly platform: Platform;
@@ -81,11 +84,12 @@ export class SlotWriter {
     const queue = this.#queue;
     const writes: SlotWrite[] = [];
     let own = { cursor: this.#sharedRun, end: 0 };
+    const slotsMax = log.pace.slowFlushMs >= seekingFlushMs ? seekingSlotsMax : writingSlotsMax;
     let at = 0;
     for (; at < queue.length; at += 1) {
       const record = queue[at]!;
       const isRun = fillsRun(queue, at);
-      if (this.#writingCount + (isRun ? runSlots : 1) > writingSlotsMax) break;
+      if (this.#writingCount + (isRun ? runSlots : 1) > slotsMax) break;
       if (isRun) own = { cursor: { segment: 0, run: 0 }, end: at + runSlots };
       const slot = this.#take(record, at < own.end ? own.cursor : this.#sharedRun);
       if (slot === "later") break;
@@ -157,12 +161,13 @@ export class SlotWriter {
     counters.slotBytesWritten += records.length * slotBytes;
     log.counters.writtenBytes += records.length * slotBytes;
     if (log.pace.isFlushSlow) {
-      await Promise.all(writes.map((write) => this.#name(write, { sideWrite: bytesOf(write) })));
+      const durable = log.shareFlush(writes.map(bytesOf));
+      await Promise.all([durable, ...writes.map((write) => this.#name(write, durable))]);
     } else {
       const written = writeBeside(files, writes.map(bytesOf));
       // The log cannot go on until the slots are durable, so other work writes its slots first.
       if (!records.some(isUrgent)) await written;
-      for (const write of writes) this.#track(this.#name(write, { alongside: written }));
+      for (const write of writes) this.#track(this.#name(write, written));
       await written;
     }
     for (const record of records) this.#countQueued(record, -1);
@@ -171,7 +176,7 @@ export class SlotWriter {
   }
 
   /** Appends the record that names the slots. Resolves once their chunks have been answered. */
-  #name(write: SlotWrite, slots: Pick<LogRecord, "alongside" | "sideWrite">): Promise<void> {
+  #name(write: SlotWrite, alongside: Promise<void>): Promise<void> {
     const { log } = this.#deps;
     const { first, records } = write;
     const keys = records.map(({ chunk }) => chunk!.key);
@@ -190,11 +195,11 @@ export class SlotWriter {
       stream: 0,
       isBackground: records.every((record) => record.isBackground),
       isUpkeep: !records.some(isUrgent),
-      ...slots,
+      alongside,
       done: (location) => {
-        if (location !== null || slots.alongside === undefined) answer(location !== null);
+        if (location !== null) answer(true);
         // The disk may still be reading the callers' buffers.
-        else this.#track(slots.alongside.then(() => answer(false)));
+        else this.#track(alongside.then(() => answer(false)));
       },
     });
     return answered.promise;

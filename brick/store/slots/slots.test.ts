@@ -314,6 +314,24 @@ test("where flushes are slow, a commit writes its slots before it flushes anythi
   assert.deepEqual(calls, ["write slots", ...ending, "write slots", "write slots", ...ending]);
 });
 
+test("slots that come while the disk is busy with earlier ones join their commit", async () => {
+  const scene = await slowScene();
+  const { platform, store } = scene;
+  let nowMs = platform.clock.nowMs();
+  platform.clock.nowMs = () => nowMs;
+  store.pace.transfer.msPerMib = 100;
+  const before = platform.events.length;
+  const { flushes } = store.counters;
+  const putting = [scene.put([2]), turns().then(() => scene.put([3]))];
+  await turns().then(turns).then(turns);
+  assert.deepEqual(callsSince(platform, before), ["write slots", "write slots"]);
+  nowMs += 10;
+  platform.fireTimers();
+  await Promise.all(putting);
+  assert.equal(store.counters.flushes, flushes + 1);
+  assert.deepEqual(await (await Scene.open(scene.image())).stored(), [1, 2, 3]);
+});
+
 test("where even writes are slow, neither slots nor batch wait for the other", async () => {
   for (const first of ["segment", "slots"]) {
     const scene = await slowScene();

@@ -86,6 +86,38 @@ export async function recordSlots(prng: Prng, isFlushSlow: boolean): Promise<Rec
   return { before: new DiskImage(), trace: platform.events, story: new StoreStory(segmentBytes) };
 }
 
+/** Records commits that stay open, so that later slots join them, also in other files. */
+export async function recordOpenCommits(prng: Prng): Promise<Recording> {
+  const platform = new TracePlatform();
+  let nowMs = 0;
+  platform.clock.nowMs = () => nowMs;
+  interceptFiles(platform.disk, async (_call, path) => {
+    for (let turn = 0; turn < 4 && path.includes("slots-"); turn += 1) await settle();
+  });
+  const opened = await openStore(platform, segmentBytes);
+  const { store } = opened;
+  const work = new StoreWork(opened, prng, new StoreStory(segmentBytes));
+  for (const counts of [[1], [1, 2, 1], [2, 1]]) {
+    store.pace.flushMs = 7;
+    store.pace.transfer.msPerMib = 100;
+    const { flushes } = store.counters;
+    for (const count of counts) {
+      for (let put = 0; put < count; put += 1) work.put(chunkOf(prng.uint32(), slotBytes));
+      for (let turn = 0; turn < 60; turn += 1) await settle();
+    }
+    // A checkpoint meets slots that are written, but not named yet.
+    store.checkpoint();
+    await store.checkpointed();
+    assert.equal(store.counters.flushes, flushes);
+    nowMs += 100;
+    platform.fireTimers();
+    await work.flush();
+    assert.equal(store.counters.flushes, flushes + 1);
+  }
+  await work.close();
+  return { before: new DiskImage(), trace: platform.events, story: new StoreStory(segmentBytes) };
+}
+
 /** Records chunks of 64 KiB that map records carry, and their moves from the log to slots. */
 export async function recordCarried(prng: Prng): Promise<Recording> {
   const platform = new TracePlatform();
