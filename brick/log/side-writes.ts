@@ -87,9 +87,9 @@ export class SharedFlush {
   }
 
   /**
-   * Writes the batch once the disk has taken the slots, and then lets them be synced. On a disk that
-   * is slow for every call, these steps would add up. So if the first is late, the slots and the
-   * batch go on side by side.
+   * Writes the batch once the disk has taken the slots, and then lets them be synced. On a disk
+   * that is slow for every call, these steps would add up. So if the first is late, the slots and
+   * the batch go on side by side.
    */
   async end(writeBatch: () => Promise<void> = async () => {}): Promise<void> {
     assert(this.#waiting.length === 0, "all slots have begun before their batch");

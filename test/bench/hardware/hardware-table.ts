@@ -63,7 +63,7 @@ flushes, CPU us of all disks and storage processes, for each command; background
 seeks           of all spinning disks, for each command
 %extra          chunk bytes that END stored beyond the volume's copies, in large writes
 failovers       how often a brick or an OSD counted as failed or slow; the most of any run
-%rebuild, %kept the rebuild's share of one link, and the share of its commands that the guest kept
+%rebuild, %kept the rebuild's share of a link, and the share of its commands that a guest kept
 *               in one of these runs, the processor was full, and no link or disk was`;
 
 function isProcessorBound({ cpuBusy, linkBusy, diskBusy }: Figures): boolean {
