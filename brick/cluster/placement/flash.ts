@@ -2,6 +2,7 @@ import { hasFeature } from "../../rpc/feature-level.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import type { BrickRecord, ClusterState } from "../cluster-state.ts";
 import { isOutOfSpace } from "../space/brick-space.ts";
+import { mixOf } from "./device-classes.ts";
 import { domainsOf, isLasting } from "./failure-domain.ts";
 import { shareMachine } from "./machines.ts";
 
@@ -26,15 +27,14 @@ const known = new WeakMap<ClusterState["bricks"], ReadonlySet<BrickNumber>>();
 export function flashBricks(state: ClusterState): ReadonlySet<BrickNumber> {
   // Older builds would choose other replicas for a new shard, and move these back when they lead.
   if (!hasFeature(state, "mapsOnFlash")) return none;
-  return known.getOrInsertComputed(state.bricks, findFlash);
+  return known.getOrInsertComputed(state.bricks, () => findFlash(state));
 }
 
-function findFlash(bricks: ClusterState["bricks"]): ReadonlySet<BrickNumber> {
-  const lasting = Object.values(bricks).filter(isLasting);
-  const flash = lasting.filter(({ deviceClass }) => deviceClass === "ssd");
-  const bytesOf = (some: BrickRecord[]) => some.reduce((sum, it) => sum + it.capacityBytes, 0);
-  if (!lasting.some(({ deviceClass }) => deviceClass === "hdd")) return none;
-  if (bytesOf(flash) < flashShareMin * bytesOf(lasting)) return none;
+function findFlash(state: ClusterState): ReadonlySet<BrickNumber> {
+  const { byClass } = mixOf(state);
+  const [flash = [], spinning] = [byClass.get("ssd"), byClass.get("hdd")];
+  const bytesOf = (some: readonly BrickRecord[]) => some.reduce((n, it) => n + it.capacityBytes, 0);
+  if (spinning === undefined || bytesOf(flash) < flashShareMin * bytesOf(spinning)) return none;
   return new Set(flash.filter((brick) => !isOutOfSpace(brick)).map(({ number }) => number));
 }
 
@@ -49,9 +49,10 @@ export function flashFirst(
   state: ClusterState,
   order: readonly BrickNumber[],
   holders: readonly BrickNumber[],
-): BrickNumber[] {
-  const flash = flashFor(state, holders);
-  return order.toSorted((a, b) => Number(flash.includes(b)) - Number(flash.includes(a)));
+): readonly BrickNumber[] {
+  const flash = new Set(flashFor(state, holders));
+  if (flash.size === 0) return order;
+  return [...order.filter((it) => flash.has(it)), ...order.filter((it) => !flash.has(it))];
 }
 
 /** The brick that should lead a gateway's shard: its own, unless flash on its machine is better. */
@@ -80,6 +81,6 @@ export function leavesHostsToFlash(state: ClusterState, brick: BrickNumber): boo
 
 /** A full brick keeps its replicas, but gets no further one for being flash. */
 function flashFor(state: ClusterState, holders: readonly BrickNumber[]): BrickNumber[] {
-  const mayHold = (brick: BrickNumber) => holders.includes(brick) || !state.bricks[brick]!.full;
+  const mayHold = (brick: BrickNumber) => !state.bricks[brick]!.full || holders.includes(brick);
   return [...flashBricks(state)].filter(mayHold);
 }

@@ -132,7 +132,7 @@ function appendSet(state: ClusterState, limit: number, gateway: BrickNumber | nu
  * The bricks that can take a replica, flash first: the gateway, then those with the fewest backup
  * replicas.
  */
-function takersOf(state: ClusterState, gateway: BrickNumber | null): BrickNumber[] {
+function takersOf(state: ClusterState, gateway: BrickNumber | null): readonly BrickNumber[] {
   const backups = new Map<BrickNumber, number>();
   for (const { members, primary } of state.shards) {
     for (const brick of members) {
