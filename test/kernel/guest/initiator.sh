@@ -19,6 +19,12 @@ discover() {
   forget_nodes
 }
 
+# is_offered VOLUME
+is_offered() {
+  iscsiadm -m discovery -t sendtargets -p "$host:$(port_of 1)" -o nonpersistent >/tmp/targets &&
+    grep -q "$targets$1\$" /tmp/targets
+}
+
 # node PORTAL OPTION...
 node() {
   portal=$1

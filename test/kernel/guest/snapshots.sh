@@ -4,11 +4,6 @@
 
 . /scenarios/database.sh
 
-is_offered() {
-  iscsiadm -m discovery -t sendtargets -p "$host:$(port_of 1)" -o nonpersistent >/tmp/targets &&
-    grep -q "$targets$1\$" /tmp/targets
-}
-
 # round NUMBER
 round() {
   known=$(cat /tmp/committed)
