@@ -4,7 +4,7 @@ import type { Clock } from "./platform.ts";
 /** The share of a brick's time for work that hosts are waiting for. */
 const shareAwaited = 0.8;
 /** From this urgency on, work has a share of its own, so that other work cannot hold it up. */
-const ownShareUrgency = 1 / 2;
+export const ownShareUrgency = 1 / 2;
 /** Work in short steps gets at least this part of the share, however long other steps are. */
 const partMinDefault = 1 / 8;
 /** Caps the rest after a step, which can seem to take a minute if the process was frozen. */

@@ -6,6 +6,7 @@ import type { Entry } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
 import { Throughput } from "../../metrics/throughput.ts";
+import { ownShareUrgency } from "../../platform/time-share.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { ChunkMover } from "../repair/chunk-mover.ts";
 import { CopyService, type ServiceDeps } from "../repair/copy-service.ts";
@@ -65,6 +66,7 @@ export class CopyJob implements JobFacts {
         goalOf: ({ shard }) => this.#goalOf(lane, shard),
         mayRun: (replica, walk) => this.#mayRun(row, replica, walk),
         visit: (page) => this.#visit(lane, page),
+        urgency: () => this.#readUrgency(row),
       });
       const lane: Lane = { row, walkOf, goals: null, refreshedFor: "", rate: new Throughput() };
       this.#lanes.set(row, lane);
@@ -159,6 +161,13 @@ export class CopyJob implements JobFacts {
     return row.mayAct?.(this.#deps.state(), this) ?? true;
   }
 
+  /** A rebuild begins only after its scan, so other background work must not hold that up. */
+  #readUrgency({ urgency }: CopyRow): number {
+    const { share, state } = this.#deps;
+    const isRebuild = urgency === "repair" && repairCause(state()) !== "";
+    return Math.max(share.usualUrgency, isRebuild ? ownShareUrgency : 0);
+  }
+
   /** Null if nothing uses the record, or its branch is too new for this brick's cluster state. */
   #factsOf(replica: Replica, record: MapRecord): RecordFacts | null {
     const [state, branches] = [this.#deps.state(), this.#branches];
@@ -208,7 +217,7 @@ export class CopyJob implements JobFacts {
     if (moves.length > 0) {
       platform.trace("repair.copying", { job, shard: replica.shard, chunks: moves.length });
     }
-    return this.mover.move(page, moves, {
+    const isDone = this.mover.move(page, moves, {
       urgency,
       moved: ({ to: { lost, from, targets }, findings }, { bytes, done }) => {
         this.counters[lost ? "repairBytes" : counter] += bytes;
@@ -220,6 +229,8 @@ export class CopyJob implements JobFacts {
           this.replacedBytes.set(from, (this.replacedBytes.get(from) ?? 0) + doneBytes);
       },
     });
+    // A page ends with two commits, during which a rebuild would leave the link idle.
+    return urgency === "repair" && walk.isActing ? page.overlap(isDone) : isDone;
   }
 
   #forgetEndedMoves(state: ClusterState): void {

@@ -1,11 +1,12 @@
 import { getKeysMax } from "../../chunk/chunk-messages.ts";
-import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { brickOf, type ClusterState } from "../../cluster/cluster-state.ts";
+import { backgroundShareOf } from "../../cluster/records/settings.ts";
 import { isCatchingUp } from "../../cluster/space/background.ts";
 import { hostsShare } from "../../cluster/space/brick-space.ts";
 import type { Platform, TimerHandle } from "../../platform/platform.ts";
 import type { TimeShare } from "../../platform/time-share.ts";
 import type { Calls } from "../../rpc/calls.ts";
-import { type BrickNumber, KiB, MiB } from "../../sizes.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import type { Store } from "../../store/store.ts";
 import {
   type CopyOutcome,
@@ -14,19 +15,13 @@ import {
   copyUrgencies,
   type WantedChunk,
 } from "./copy-messages.ts";
+import { CopyPace, type Pace, paces } from "./copy-pace.ts";
 import { fetchChunk, fetchChunks, fetchFragment } from "./fetch-chunk.ts";
 
-/** How much is copied at once. A host's write may have to wait for one step on the disk. */
-const steps = {
-  whileIdle: { bytes: 1 * MiB, inFlightMax: 4 },
-  whileBusy: { bytes: 128 * KiB, inFlightMax: 1 },
-} as const;
-/** Repair gets at least this part of the share of time, so that a backup cannot hold it up. */
-const repairPartMin = 1 / 2;
 /** After this time no more chunks of a request are started, and its caller asks again. */
 const requestMsMax = 1000;
 /** The most requests that may wait. Further ones fail, and are repeated by the next walk. */
-const requestsMax = 256;
+const requestsMax = 512;
 /**
  * Primaries stop at `hostsShare`, but know this brick's space only from its last report. So the
  * brick itself refuses copies below this free share of its capacity.
@@ -44,6 +39,12 @@ interface Pending {
   answer(): void;
 }
 
+/** The chunks of a step that have one first source. One that is null could not be fetched. */
+interface Fetched {
+  readonly chunks: readonly { readonly at: number; readonly data: Buffer | null }[];
+  release(): void;
+}
+
 export interface ServiceDeps {
   readonly platform: Platform;
   readonly calls: Calls;
@@ -57,23 +58,21 @@ export interface ServiceDeps {
 
 /**
  * Fetches the chunks that shard primaries want this brick to hold. The receiving brick sets the
- * pace, because any number of primaries may ask it at once: it copies as fast as it can while hosts
- * are idle, and otherwise for the cluster's share of its time. The most urgent copies come first,
- * and requests of equal urgency take turns.
+ * pace, because any number of primaries may ask it at once (copy-pace.ts). The most urgent copies
+ * come first, and requests of equal urgency take turns.
  */
 export class CopyService {
   readonly #deps: ServiceDeps;
   readonly #pending = new Set<Pending>();
-  #stepCount = 0;
+  readonly #pace: CopyPace;
   /** The copies that have begun, which the store does not count as used yet. */
   #inFlightBytes = 0;
-  /** No step begins before this time. */
-  #restEndMs = 0;
   #timer: TimerHandle | null = null;
   #closed = false;
 
   constructor(deps: ServiceDeps) {
     this.#deps = deps;
+    this.#pace = new CopyPace(deps.share, () => backgroundShareOf(deps.state()));
     deps.calls.handle(chunkCopyMessage, (request, reply) => this.#accept(request, reply));
   }
 
@@ -118,16 +117,25 @@ export class CopyService {
     return share.areHostsBusy;
   }
 
+  #paceFor({ request, waiting }: Pending): Pace {
+    const { state, self } = this.#deps;
+    if (!this.#areHostsBusy()) return paces.idle;
+    if (request.urgency !== "repair") return paces.busy;
+    const bricks = [self, ...request.chunks[waiting[0]!]!.sources.slice(0, 1)];
+    return bricks.some((it) => brickOf(state(), it)?.deviceClass === "hdd") ? paces.hdd : paces.ssd;
+  }
+
   #startSteps(): void {
     const { clock } = this.#deps.platform;
     while (!this.#closed && this.#timer === null) {
-      const { bytes, inFlightMax } = this.#areHostsBusy() ? steps.whileBusy : steps.whileIdle;
       const rank = ({ request }: Pending) => copyUrgencies.indexOf(request.urgency);
       const due = [...this.#pending].filter(({ waiting }) => waiting.length > 0);
       const [next] = due.sort((a, b) => rank(a) - rank(b));
-      if (next === undefined || this.#stepCount >= inFlightMax) return;
-      const waitMs = this.#restEndMs - clock.nowMs();
-      if (waitMs <= 0) void this.#step(next, bytes);
+      if (next === undefined) return;
+      const pace = this.#paceFor(next);
+      if (!this.#pace.hasRoom(pace)) return;
+      const waitMs = this.#pace.restEndMs - clock.nowMs();
+      if (waitMs <= 0) void this.#step(next, pace);
       else {
         this.#timer = clock.after(Math.ceil(waitMs), () => {
           this.#timer = null;
@@ -137,59 +145,61 @@ export class CopyService {
     }
   }
 
-  async #step(pending: Pending, bytesMax: number): Promise<void> {
-    const { platform, share, copyBytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#deps;
-    const { chunks } = pending.request;
+  async #step(pending: Pending, pace: Pace): Promise<void> {
+    const { platform, copyBytesPerSecondMax = Number.POSITIVE_INFINITY } = this.#deps;
+    const { request, outcomes } = pending;
+    const bytesMax = Math.min(this.#pace.stepBytes(pace), copyBytesPerSecondMax / 16);
     const taken: number[] = [];
     let bytes = 0;
-    while (pending.waiting.length > 0 && bytes < Math.min(bytesMax, copyBytesPerSecondMax / 16)) {
+    while (pending.waiting.length > 0 && bytes < bytesMax) {
       taken.push(pending.waiting.shift()!);
-      bytes += chunks[taken.at(-1)!]!.chunkBytes;
+      bytes += request.chunks[taken.at(-1)!]!.chunkBytes;
     }
     // The request goes to the back of the queue.
     this.#pending.delete(pending);
     this.#pending.add(pending);
-    const begunMs = platform.clock.nowMs();
-    this.#restEndMs = begunMs + (1000 * bytes) / copyBytesPerSecondMax;
-    this.#stepCount += 1;
+    const step = this.#pace.begin(pace, platform.clock.nowMs());
+    this.#pace.restEndMs = step.sinceMs + (1000 * bytes) / copyBytesPerSecondMax;
     pending.stepCount += 1;
-    const gets: Promise<void>[] = [];
-    for (const ofSource of Map.groupBy(taken, (at) => chunks[at]!.sources[0]).values()) {
-      while (ofSource.length > 0)
-        gets.push(this.#copyTogether(pending, ofSource.splice(0, getKeysMax)));
+    for (const at of taken) outcomes[at] = "failed";
+    const fitting = taken.slice(0, this.#fittingCount(request, taken));
+    const fittingBytes = fitting.reduce((sum, at) => sum + request.chunks[at]!.chunkBytes, 0);
+    this.#inFlightBytes += fittingBytes;
+    const gets: Promise<Fetched>[] = [];
+    for (const ofSource of Map.groupBy(fitting, (at) => request.chunks[at]!.sources[0]).values()) {
+      while (ofSource.length > 0) gets.push(this.#fetch(request, ofSource.splice(0, getKeysMax)));
     }
-    await Promise.all(gets);
-    this.#stepCount -= 1;
+    const fetched = await Promise.all(gets);
+    this.#pace.endPhase(step, platform.clock.nowMs());
+    const stored = fetched
+      .flatMap(({ chunks }) => chunks)
+      .map(async ({ at, data }) => {
+        if (data !== null) outcomes[at] = await this.#store(request.chunks[at]!, data);
+      });
+    this.#startSteps();
+    await Promise.all(stored);
+    for (const { release } of fetched) release();
+    this.#inFlightBytes -= fittingBytes;
+    this.#pace.endPhase(step, platform.clock.nowMs());
     pending.stepCount -= 1;
-    const nowMs = platform.clock.nowMs();
-    if (this.#areHostsBusy()) {
-      const partMin = pending.request.urgency === "repair" ? repairPartMin : undefined;
-      const restEndMs = nowMs + share.book(nowMs - begunMs, 0, partMin);
-      this.#restEndMs = Math.max(this.#restEndMs, restEndMs);
-    }
     this.#answerIfOver(pending);
     this.#startSteps();
   }
 
-  /** Copies chunks that have the same first source, which reads them in the order of its log. */
-  async #copyTogether({ request, outcomes }: Pending, taken: readonly number[]): Promise<void> {
+  /** Fetches chunks that have the same first source, which reads them in the order of its log. */
+  async #fetch(request: CopyRequest, indexes: readonly number[]): Promise<Fetched> {
     const { calls, store } = this.#deps;
-    const indexes = taken.slice(0, this.#fittingCount(request, taken));
-    for (const at of taken.slice(indexes.length)) outcomes[at] = "failed";
-    if (indexes.length === 0) return;
     const wanted = indexes.map((at) => request.chunks[at]!);
     const [source] = wanted[0]!.sources;
     const keys = wanted.map(({ key }) => key);
-    const bytes = wanted.reduce((sum, { chunkBytes }) => sum + chunkBytes, 0);
-    this.#inFlightBytes += bytes;
-    const fetched =
+    const first =
       source === undefined ? null : await fetchChunks(calls, keys, source, store.chunks.slices);
-    const kept = wanted.map(async (chunk, at) => {
-      outcomes[indexes[at]!] = await this.#keep(chunk, fetched?.chunks[at] ?? "away");
+    const chunks = wanted.map(async (chunk, nth) => {
+      const sent = first?.chunks[nth] ?? "away";
+      const data = typeof sent === "string" ? await this.#fetchElsewhere(chunk, sent) : sent;
+      return { at: indexes[nth]!, data };
     });
-    await Promise.all(kept);
-    this.#inFlightBytes -= bytes;
-    fetched?.release();
+    return { chunks: await Promise.all(chunks), release: () => first?.release() };
   }
 
   /** How many of these chunks of the request leave hosts their space. */
@@ -208,19 +218,21 @@ export class CopyService {
     return indexes.length;
   }
 
-  /** Stores the chunk. If the first source has not sent it, the others are asked. */
-  async #keep({ key, owner, sources }: WantedChunk, first: Buffer | string): Promise<CopyOutcome> {
-    const { calls, store } = this.#deps;
-    let bytes = first;
-    if (typeof bytes === "string") bytes = await fetchFragment(calls, key, sources);
+  /** Asks all sources for a chunk that the first one has not sent. */
+  async #fetchElsewhere({ key, sources }: WantedChunk, first: string): Promise<Buffer | null> {
+    const { calls } = this.#deps;
+    let data = await fetchFragment(calls, key, sources);
     for (const source of sources.slice(first === "away" ? 1 : 0)) {
-      if (typeof bytes === "string") bytes = await fetchChunk(calls, key, source);
+      if (typeof data === "string") data = await fetchChunk(calls, key, source);
     }
-    const data = bytes;
-    if (typeof data === "string" || this.#closed) return "failed";
+    return typeof data === "string" ? null : data;
+  }
+
+  async #store({ key, owner }: WantedChunk, data: Buffer): Promise<CopyOutcome> {
+    if (this.#closed) return "failed";
     const origin = { branch: 0, grain: 0, firstSector: 0, sequence: 0 };
     return new Promise((resolve) => {
-      store.chunks.put(
+      this.#deps.store.chunks.put(
         key,
         data,
         origin,

@@ -70,6 +70,31 @@ test("a pass continues after a wait, and starts over when its goal changes", asy
   assert.equal(seen.length, 9 + recordCount);
 });
 
+test("pages overlap two at a time, and the walk returns to one whose work was cut short", async () => {
+  const { cluster, add, run } = await scene();
+  const { clock } = cluster.nodes.get(1)!.platform;
+  const walk = new ShardWalk();
+  const done = new Set<number>();
+  let [pageCount, workingCount, workingMax] = [0, 0, 0];
+  const work = async (grains: number[], isCutShort: boolean) => {
+    workingMax = Math.max(workingMax, ++workingCount);
+    await pauseFor(clock, 50);
+    workingCount -= 1;
+    assert.ok(walk.isRunning);
+    for (const grain of isCutShort ? [] : grains) done.add(grain);
+    return !isCutShort;
+  };
+  add({
+    newWalk: () => walk,
+    visit: ({ entries, overlap }) => {
+      const grains = entries.map(({ grain }) => grain);
+      return overlap(work(grains, [1, 5].includes(++pageCount)));
+    },
+  });
+  await run();
+  assert.deepEqual([done.size, workingMax, walk.isOver], [recordCount, 2, true]);
+});
+
 test("a page ends early once its job has read many more records, and none is left out", async () => {
   const { add, run } = await scene();
   const pages: number[][] = [];

@@ -53,6 +53,11 @@ export interface Page<Walk extends ShardWalk = ShardWalk> {
    * thousands, so this ends early once the job has read much. The rest begins the next page.
    */
   entriesWithinBudget(): Iterable<TableEntry>;
+  /**
+   * For `visit` to return: the next page may begin while this one's work goes on. If the work ends
+   * in false, the walk comes back to this page. A pass ends only when all its work has.
+   */
+  overlap(isDone: Promise<boolean>): Promise<boolean>;
   /** False once the walk is obsolete, or the job must wait. */
   mayGoOn(): boolean;
   /** Shows the job as failing, until a pass of this shard has no error or needs no repeat. */
@@ -188,8 +193,12 @@ export class MapWalk {
     { lane, replica, walk }: Step,
     { entries, next }: { entries: readonly TableEntry[]; next: GrainKey | null },
   ): Promise<void> {
+    const { passCount } = walk;
     const isCurrent = () =>
-      !this.#polling.isStopped && walkIn(lane, replica) === walk && walk.isRunning;
+      !this.#polling.isStopped &&
+      walkIn(lane, replica) === walk &&
+      walk.isRunning &&
+      walk.passCount === passCount;
     const mayGoOn = () => isCurrent() && lane.job.mayRun?.(replica, walk) !== false;
     let hasFailed = false;
     const noteError = (text: string) => {
@@ -214,7 +223,20 @@ export class MapWalk {
         return;
       }
     }
-    const page = { replica, walk, entries, entriesWithinBudget, mayGoOn, noteError, noteProgress };
+    const overlap = async (isDone: Promise<boolean>) => {
+      const { tail, after } = walk;
+      walk.tail = null;
+      if (tail !== null && !(await tail.isDone)) {
+        await isDone;
+        if (isCurrent()) walk.after = tail.after;
+        return false;
+      }
+      if (next === null) return isDone;
+      walk.tail = { after, isDone };
+      return true;
+    };
+    const notes = { noteError, noteProgress };
+    const page = { replica, walk, entries, entriesWithinBudget, overlap, mayGoOn, ...notes };
     if (!mayGoOn() || !(await lane.job.visit(page))) return;
     noteProgress();
     if (!isCurrent()) return;

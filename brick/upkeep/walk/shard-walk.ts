@@ -12,6 +12,10 @@ export class ShardWalk {
   after: GrainKey | null = null;
   last: GrainKey | null = null;
   isRunning = false;
+  /** The passes that have begun. */
+  passCount = 0;
+  /** The page before the cursor, if its work may still be going on (`Page.overlap`). */
+  tail: { readonly after: GrainKey | null; readonly isDone: Promise<boolean> } | null = null;
   /** Whether the job has noted an error in this pass. */
   hasError = false;
   /** The job takes the due shard with the lowest rank first. */
@@ -54,6 +58,8 @@ export class ShardWalk {
   /** Called before the first record of a pass is read. */
   begin(_nowMs: number): void {
     this.isRunning = true;
+    this.passCount += 1;
+    this.tail = null;
     this.hasError = false;
     this.#dueMs = Number.POSITIVE_INFINITY;
   }
