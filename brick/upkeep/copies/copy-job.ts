@@ -28,7 +28,7 @@ interface Lane {
   readonly walkOf: WalkOf<CopyWalk>;
   goals: { readonly state: ClusterState; of(shard: number): string | null } | null;
   refreshedFor: string;
-  /** Of progress, not of transfers: a target may have had the chunk already. */
+  /** It counts progress, not transfers: a target may have had the chunk already. */
   rate: Throughput;
 }
 
