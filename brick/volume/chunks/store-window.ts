@@ -44,6 +44,8 @@ interface WindowChunk {
 /** One volume's part of the window. */
 interface Share<Chunk> {
   readonly waiting: Set<Chunk>;
+  /** Waiting or being stored. Bytes would not tell, since a chunk from a recipe sends none. */
+  chunkCount: number;
   storingBytes: number;
   /** The run of the chunk that entered last. */
   runKey: Buffer | null;
@@ -63,9 +65,11 @@ export class StoreWindow<Chunk extends WindowChunk> {
     this.#fade(nowMs);
     const share = this.#shares.getOrInsertComputed(chunk.origin.branch, () => ({
       waiting: new Set(),
+      chunkCount: 0,
       storingBytes: 0,
       runKey: null,
     }));
+    share.chunkCount += 1;
     const hasRoom = share.waiting.size === 0 && this.#hasRoom(state, share, chunk);
     if (hasRoom || isExempt) this.#begin(share, chunk);
     else {
@@ -82,7 +86,8 @@ export class StoreWindow<Chunk extends WindowChunk> {
       this.#storingBytes -= chunk.lengthBytes;
       this.#recentBytes += chunk.lengthBytes;
     }
-    if (share.storingBytes + share.waiting.size === 0) this.#shares.delete(chunk.origin.branch);
+    share.chunkCount -= 1;
+    if (share.chunkCount === 0) this.#shares.delete(chunk.origin.branch);
   }
 
   isWaiting(chunk: Chunk): boolean {
