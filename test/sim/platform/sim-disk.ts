@@ -43,6 +43,8 @@ export interface DiskDials {
   /** Limits that the free bytes do not show. */
   quotaBytes: number;
   filesMax: number;
+  /** Whether the file system can preallocate space, like fallocate. */
+  allocates: boolean;
   /** See `Disk.reservesNothing`. Only the flush may then tell that a write has found no space. */
   reservesNothing: boolean;
   /** The chance that the flush of a folder finds no space, and makes nothing durable. */
@@ -70,6 +72,7 @@ function healthyDisk(): DiskDials {
     capacityBytes: 1 * TiB,
     quotaBytes: Number.POSITIVE_INFINITY,
     filesMax: Number.POSITIVE_INFINITY,
+    allocates: true,
     reservesNothing: false,
     folderRefusalChance: 0,
     readErrorChance: 0,
@@ -111,8 +114,6 @@ export class SimDiskStore {
     | ((call: FileCall, path: string, range: { from: number; to: number }) => string | null)
     | null = null;
   readonly dials: DiskDials = healthyDisk();
-  /** Whether the file system can preallocate space, like fallocate. */
-  readonly #allocates: boolean;
   /** Called for every successful write, to lose or misdirect it. Null means a normal write. */
   stray: ((path: string, file: SimFile, lengthBytes: number) => Straying | null) | null = null;
   /** Until that time, each call takes so much longer. With infinity, the disk hangs until then. */
@@ -134,7 +135,7 @@ export class SimDiskStore {
 
   constructor(prng: Prng, { allocates } = { allocates: true }) {
     this.#prng = prng;
-    this.#allocates = allocates;
+    this.dials.allocates = allocates;
   }
 
   /** For tests that damage files on purpose. */
@@ -327,7 +328,7 @@ export class SimDiskStore {
         allocate: (offsetBytes, lengthBytes) => {
           check("allocate");
           return later(operation.allocate, dials.writeMs, () => {
-            if (!this.#allocates) return false;
+            if (!dials.allocates) return false;
             this.#requireSpace(file.missingBytes(offsetBytes, lengthBytes));
             file.allocate(offsetBytes, lengthBytes);
             return true;

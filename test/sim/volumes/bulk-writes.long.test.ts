@@ -8,7 +8,7 @@ import { SimCluster, volumeName } from "../sim-cluster.ts";
 
 const depth = 64;
 const volumeMiB = 2048;
-const flash = { syncMs: [2, 2.1], bytesPerSecond: 420e6 } as const;
+const flash = { syncMs: [2, 2.1], bytesPerSecond: 420e6, allocates: true } as const;
 
 /** The MiB a second once the queues have filled. `prepare` may change the disks. */
 async function rateOn(bricks: number, prepare?: (cluster: SimCluster) => void): Promise<number> {
@@ -35,10 +35,10 @@ async function rateOn(bricks: number, prepare?: (cluster: SimCluster) => void): 
   return (1000 * count) / (answeredMs[warmUpCount + count]! - answeredMs[warmUpCount]!);
 }
 
-test("five times the bricks take over four times the bulk writes of one volume", async (t) => {
+test("five times the bricks take over 4.5 times the bulk writes of one volume", async (t) => {
   const [two, ten] = [await rateOn(2), await rateOn(10)];
   t.diagnostic(`${Math.round(two)} and ${Math.round(ten)} MiB/s`);
-  assert.ok(ten > 4 * two);
+  assert.ok(ten > 4.5 * two);
 });
 
 test("a slow disk does not set the pace of the others", async (t) => {
