@@ -1,5 +1,6 @@
 import { type ClusterState, isRemoved } from "../brick/cluster/cluster-state.ts";
 import { takesWork } from "../brick/cluster/placement/bypass.ts";
+import { classMovesDone } from "../brick/cluster/placement/class-moves.ts";
 import { pauseFor } from "../brick/platform/pause.ts";
 import type { Platform, TimerHandle } from "../brick/platform/platform.ts";
 import { smallClusterBricksMax } from "../brick/rpc/relay.ts";
@@ -392,6 +393,8 @@ export class Leadership {
     for (const { uuid, copies } of completedVolumes(this.#tracker, state, this.#nowMs())) {
       this.#propose({ type: "copiesMade", uuid, copies });
     }
+    const upTo = classMovesDone(state);
+    if (upTo !== null) this.#propose({ type: "endClassMoves", upTo });
     this.#destroyDeleted(state);
     for (const command of restartsDue(state)) this.#propose(command);
     for (const command of flatteningsDue(state)) this.#propose(command);

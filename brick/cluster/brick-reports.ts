@@ -58,6 +58,8 @@ export interface BrickHealth {
   readonly deferredBranches?: readonly number[] | "any" | undefined;
   /** Present once none of those shards has a chunk left to move for this `balanceGoal`. */
   readonly balanced?: { readonly goal: string; readonly shardCount: number } | undefined;
+  /** The class moves that are done in those shards (placement/class-moves.ts), while any run. */
+  readonly classMoved?: { readonly upTo: number; readonly shardCount: number } | undefined;
   /** The number of encrypted volumes whose keys the brick lacks. */
   readonly keysLacking: number;
   /** Bricks that are up but not directly reachable from this one (rpc/relay.ts). Sorted. */
@@ -82,6 +84,8 @@ export type Impairment = (typeof impairments)[number];
 export interface BrickCondition {
   /** Absent if the brick cannot tell, and no option says. */
   readonly deviceClass?: DeviceClass;
+  /** Present while this flash sheds data (placement/class-moves.ts). */
+  readonly classMove?: number;
   /** The brick has announced a planned stop. Once it is down, only a new boot brings it up. */
   readonly isStopping?: true;
   /** The brick has stopped itself for an error of its disk. */

@@ -61,6 +61,7 @@ export const ownLevels: FeatureLevels = {
   messages: new Map(),
   commands: new Map([
     ["batch", levelOf.batches],
+    ["endClassMoves", levelOf.deviceClasses],
     ["noteKeyShown", levelOf.keysApart],
     ["bindApiToken", levelOf.boundTokens],
     ["noteAlteration", levelOf.watchedStores],

@@ -30,6 +30,7 @@ import { backupJobs } from "./backups/backup-status.ts";
 import { type HealthInput, notedAt } from "./health-input.ts";
 import { resyncJobs } from "./mirrors/mirror-status.ts";
 import { type Facts, isCounted } from "./safety.ts";
+import { classJobs } from "./volumes/class-placement.ts";
 import { codeJobs, codingOf } from "./volumes/coding.ts";
 import { type CopyLimit, raiseLimit, rebuildLimit, repairLimit } from "./volumes/copy-limit.ts";
 import { pinnedCopyOf } from "./volumes/pinned-copy.ts";
@@ -43,6 +44,7 @@ export function jobsOf(facts: HealthInput): Job[] {
   });
   const ofVolumes = [
     ...pinJobs(facts),
+    ...classJobs(facts),
     ...codeJobs(facts),
     ...erasures(facts),
     ...backupJobs(facts),

@@ -99,6 +99,16 @@ const statsSchema = z.object({
     }),
   ),
   pinBytesPerSecond: count,
+  /** For volumes with a device class: the shards counted here, and where the copies lie. */
+  classes: z
+    .object({
+      counted: z.array(count),
+      branches: z.array(
+        z.object({ branch: count, doneBytes: count, dueBytes: count, otherBytes: count }),
+      ),
+      bytesPerSecond: count,
+    })
+    .optional(),
   /** Corrupt chunks found since the brick started, and damaged ranges found in log replay. */
   corruptChunks: count,
   damagedRanges: count,
@@ -360,6 +370,7 @@ export function shortenedToFit(stats: BrickStats): BrickStats {
     ...shorter,
     coding: { ...stats.coding, shards: [], branches: [] },
     pins: [],
+    classes: undefined,
     stalledVolumes: stats.stalledVolumes.slice(0, shortListMax),
   };
 }

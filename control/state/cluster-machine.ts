@@ -62,6 +62,7 @@ import { scheduleCommands } from "./snapshots/schedule-commands.ts";
 import { snapshotCommands } from "./snapshots/snapshot-commands.ts";
 import { joinTokenUses } from "./values.ts";
 import { attachCommands } from "./volumes/attach-commands.ts";
+import { classCommands } from "./volumes/class-commands.ts";
 import { deletionCommands, withoutUnusedRecords } from "./volumes/deletion-commands.ts";
 import { keyCommands } from "./volumes/key-commands.ts";
 import { labelCommands } from "./volumes/label-commands.ts";
@@ -170,6 +171,7 @@ const singleCommands = {
   ...mirrorSessionCommands,
   ...mirrorVolumeCommands,
   ...pinCommands,
+  ...classCommands,
   ...projectCommands,
   ...rebuildCommands,
   ...receiverCommands,

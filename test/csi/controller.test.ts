@@ -68,6 +68,8 @@ describe("CreateVolume", () => {
     });
     const coded = await csi.create("coded", { parameters: { code: "2+1", compress: "true" } });
     assert.partialDeepStrictEqual(await cluster.show(coded), { code: "2+1", compress: true });
+    const fast = await csi.create("fast", { parameters: { deviceClass: "SSD" } });
+    assert.equal((await cluster.show(fast)).deviceClass, "ssd");
   });
 
   test("a repeated call returns the same volume, also at once and at two controllers", async () => {
@@ -136,6 +138,7 @@ describe("CreateVolume", () => {
       [{ encrypt: "yes" }, /encrypt "yes" must be "true" or "false"/],
       [{ copies: "9" }, /copies "9" must be from 1 to 4/],
       [{ code: "3+3" }, /code "3\+3" must be/],
+      [{ deviceClass: "nvme" }, /there is no class nvme/],
       [{ iops: "5" }, /below the lowest limit/],
       [{ bandwidth: "fast" }, /is not a size/],
       [{ encrypt: "true", compress: "true" }, /encrypted/],

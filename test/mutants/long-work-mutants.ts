@@ -114,7 +114,7 @@ export const longWorkMutants: readonly Mutant[] = [
     {
       name: "long work: a second drain counts the scan of the first",
       file: "brick/upkeep/copies/copy-walk.ts",
-      text: "this.isClean = this.isScanned = false;",
+      text: "this.isClean = this.isScanned = this.#hasMovedAll = false;",
       instead: "",
       scenario: "a goal that comes back needs a new scan",
     },

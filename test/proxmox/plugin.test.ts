@@ -335,6 +335,7 @@ test("a storage's settings are checked, and reach its new disks", async () => {
   await call("create_base safe vm-100-disk-0");
   await set("--endisk-encrypt", "0", "--endisk-compress", "1");
   await assert.rejects(call("clone_image safe base-100-disk-0 101"), /is encrypted; make a full/);
+  await assert.rejects(set("--endisk-device-class", "nvme"), /endisk-device-class "nvme" must be/);
 });
 
 test("a quota that is used up refuses new disks, but neither a rollback nor freeing", async () => {

@@ -52,6 +52,7 @@ my %settings = (
     copies => [integer => 'Copies of each new disk.'],
     code => [string => 'Erasure code for the cold data of each new disk, such as 4+2.'],
     compress => [boolean => 'Compress the cold data of each new disk.'],
+    'device-class' => [string => 'Kind of disk that each new disk prefers: ssd, hdd or none.'],
     encrypt => [boolean => 'Encrypt each new disk.'],
     iops => [string => 'Limit on the IOPS of each new disk.'],
     bandwidth => [string => 'Limit on the bandwidth of each new disk, such as 200MiB.'],
@@ -410,7 +411,8 @@ sub settings_in ($cfg) {
     my %texts;
     for my $name (keys %settings) {
         my $value = $cfg->{"endisk-$name"} // next;
-        $texts{$name} = $settings{$name}[0] ne 'boolean' ? "$value" : $value ? 'true' : 'false';
+        my $key = $name =~ s/-(.)/\u$1/gr;
+        $texts{$key} = $settings{$name}[0] ne 'boolean' ? "$value" : $value ? 'true' : 'false';
     }
     return \%texts;
 }

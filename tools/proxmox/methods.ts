@@ -1,7 +1,11 @@
 import { z } from "zod";
 import { guestKey } from "../../brick/cluster/records/guests.ts";
 import type { Volume } from "../../control/api/resources/cluster-resources.ts";
-import { parseSettings, settingSchemas } from "../endisk/command-line/volume-settings.ts";
+import {
+  optionName,
+  parseSettings,
+  settingSchemas,
+} from "../endisk/command-line/volume-settings.ts";
 import { type Call, type Subject, snapshotSubject, subject } from "./call.ts";
 import { requireDisk } from "./cluster.ts";
 import { guestNameOf } from "./config-folder-io.ts";
@@ -83,7 +87,7 @@ export const methods = {
 } satisfies Record<string, Method>;
 
 function settingsIn({ settings }: Request) {
-  return parseSettings(settingSchemas, settings, "endisk-");
+  return parseSettings(settingSchemas, settings, (name) => `endisk-${optionName(name)}`);
 }
 
 function atCluster<Fields>(

@@ -160,6 +160,17 @@ export function domainCount(
   return new Set(bricks.map(of)).size;
 }
 
+/** Whether the copies would span fewer racks or machines `after` a move than `before`. */
+export function isCloser(
+  state: ClusterState,
+  before: readonly BrickNumber[],
+  after: readonly BrickNumber[],
+): boolean {
+  return domainsOf(state).tiers.some(
+    ({ of }) => domainCount(state, after, of) < domainCount(state, before, of),
+  );
+}
+
 /**
  * Whether `holders` span fewer than two of the domains of `strictOf`, although the `available`
  * bricks span two. Writes are refused rather than accept that, and drains and raises wait.

@@ -23,7 +23,12 @@ export function shareBytesOf(state: ClusterState, brick: BrickRecord): number {
   const others = Object.values(state.bricks).filter(
     (other) => isLasting(other) && other.number !== brick.number,
   );
-  return Math.max(0, usedShareOf(others) - balancedShare) * brick.capacityBytes;
+  // Preferences fill the classes unevenly. The cluster's mean serves a brick whose class is new.
+  const alike = others.filter(({ deviceClass }) => deviceClass === brick.deviceClass);
+  const classShare = hasFeature(state, "deviceClasses") ? usedShareOf(alike) : 0;
+  return (
+    Math.max(0, Math.max(classShare, usedShareOf(others)) - balancedShare) * brick.capacityBytes
+  );
 }
 
 export function isBelowShare(state: ClusterState, brick: BrickRecord): boolean {

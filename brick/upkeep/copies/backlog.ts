@@ -9,6 +9,7 @@ export type Standing =
   | "stuck" // It needs a copy that cannot be made until more bricks are up or have space.
   | "blocked" // No brick has space for it. That does not keep the goal from being reached.
   | "waiting" // Other work comes first. That does not keep the goal from being reached either.
+  | "elsewhere" // It lies outside its device class, and stays there. It is only counted.
   | "thin" // It has too few copies or failure domains. The subject lists its bricks, as "1,3".
   | "single"; // It wants only one copy. The subject is its brick.
 

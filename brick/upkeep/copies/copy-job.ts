@@ -43,8 +43,8 @@ interface Lane {
  * reboots causes no copying.
  */
 export class CopyJob implements JobFacts {
-  /** Bytes copied for copies that were lost or never made, that only move, and that are pinned. */
-  readonly counters = { repairBytes: 0, rebalanceBytes: 0, pinBytes: 0 };
+  /** Bytes of copies that were lost or never made, that move, are pinned, or change class. */
+  readonly counters = { repairBytes: 0, rebalanceBytes: 0, pinBytes: 0, classBytes: 0 };
   /** The bytes copied so far for each draining or lost brick, and at 0 for copies never made. */
   readonly replacedBytes = new Map<BrickNumber, number>();
   readonly mover: ChunkMover;
@@ -104,13 +104,18 @@ export class CopyJob implements JobFacts {
   }
 
   /** The shards that this brick is to lead, and that have not reached this stage of the goal. */
-  shardsShortOf(cause: CopyCause, stage: "isScanned" | "isClean"): number[] {
+  shardsShortOf(cause: CopyCause, stage: "isScanned" | "isClean" | "isPassed"): number[] {
     const { self, state } = this.#deps;
     const reached = new Set(this.walksOf(cause).map((it) => it.walk[stage] && it.replica.shard));
     const hasGoal = (shard: number) => this.#goalOf(this.#laneOf(cause), shard) !== null;
     return state().shards.flatMap(({ primary }, shard) =>
       primary === self && !reached.has(shard) && hasGoal(shard) ? shard : [],
     );
+  }
+
+  /** The number of shards that this brick is to lead. */
+  get shardCount(): number {
+    return this.#deps.state().shards.filter(({ primary }) => primary === this.#deps.self).length;
   }
 
   pendingShards(): number[] {

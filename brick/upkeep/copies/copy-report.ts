@@ -1,5 +1,6 @@
 import { type BrickHealth, deferredBranchesMax } from "../../cluster/brick-reports.ts";
-import type { ClusterState } from "../../cluster/cluster-state.ts";
+import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+import { classMovesIn, unsettledBricks } from "../../cluster/placement/class-moves.ts";
 import { balanceGoal } from "../../cluster/placement/fair-share.ts";
 import { volumesWithPin } from "../../cluster/placement/pins.ts";
 import type { Standing, Subject } from "./backlog.ts";
@@ -42,6 +43,7 @@ export function copyStats(job: CopyJob, state: ClusterState) {
     fillBytesPerSecond: job.bytesPerSecond("rebalance"),
     pins: pinStats(job, state),
     pinBytesPerSecond: job.bytesPerSecond("pin"),
+    ...classStats(job),
     singleHolders: repair.subjects("single").map(Number),
     thinHolders: repair.subjects("thin").map((set): number[] => JSON.parse(`[${set}]`)),
   };
@@ -71,11 +73,46 @@ function pinStats(job: CopyJob, state: ClusterState) {
   }));
 }
 
+function classStats(job: CopyJob) {
+  const walks = job.walksOf("class").filter(({ walk }) => walk.isScanned);
+  if (walks.length === 0) return {};
+  const shares = walks.flatMap(({ walk: { backlog } }) =>
+    backlog.subjects("done").map((branch) => ({ branch: Number(branch), backlog })),
+  );
+  const branches = [...Map.groupBy(shares, ({ branch }) => branch)].map(([branch, its]) => {
+    const bytes = (is: Standing) =>
+      its.reduce((sum, { backlog }) => sum + backlog.sum("bytes", [is], branch), 0);
+    return {
+      branch,
+      doneBytes: bytes("done"),
+      dueBytes: bytes("due"),
+      otherBytes: bytes("elsewhere"),
+    };
+  });
+  const counted = walks.map(({ replica }) => replica.shard);
+  return { classes: { counted, branches, bytesPerSecond: job.bytesPerSecond("class") } };
+}
+
+function classHealth(job: CopyJob, state: ClusterState): Pick<BrickHealth, "classMoved"> {
+  const moves = classMovesIn(state);
+  if (moves.length === 0 || unsettledBricks(state).length > 0) return {};
+  const open = new Set(job.shardsShortOf("class", "isPassed"));
+  const volumes = keptVolumes(state).filter(({ shards }) => shards.some((it) => open.has(it)));
+  // One pass is not enough for flash, which hosts may have filled again meanwhile.
+  const bricks = job.shardsShortOf("shed", "isClean").length > 0 ? Object.values(state.bricks) : [];
+  const before = [...volumes, ...bricks].flatMap(({ classMove }) =>
+    classMove ? classMove - 1 : [],
+  );
+  return {
+    classMoved: { upTo: Math.min(Math.max(...moves), ...before), shardCount: job.shardCount },
+  };
+}
+
 /** The part of a brick's health, which the leader commits to the cluster state. */
 export function copyHealth(
   job: CopyJob,
   state: ClusterState,
-): Pick<BrickHealth, "repairPending" | "deferredBranches" | "balanced"> {
+): Pick<BrickHealth, "repairPending" | "deferredBranches" | "balanced" | "classMoved"> {
   const branches = backlogOf(job, "raise").subjects("blocked", "waiting").map(Number);
   branches.sort((a, b) => a - b);
   const walks = job.walksOf("rebalance");
@@ -86,5 +123,6 @@ export function copyHealth(
       deferredBranches: branches.length > deferredBranchesMax ? "any" : branches,
     }),
     ...(isOver && { balanced: { goal: balanceGoal(state)!, shardCount: walks.length } }),
+    ...classHealth(job, state),
   };
 }

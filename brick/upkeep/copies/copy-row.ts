@@ -14,7 +14,7 @@ export interface CopyRow {
   /** The priority of its copies at the receiving brick, and the space that they may take there. */
   readonly urgency: CopyUrgency;
   /** The counter of the bytes that it copies, unless they replace a lost copy. */
-  readonly counter: "rebalanceBytes" | "pinBytes";
+  readonly counter: "rebalanceBytes" | "pinBytes" | "classBytes";
   /** See `CycleRules`. The pass is repeated if a move fails, or a finding is "waiting". */
   readonly skipsScans?: boolean;
   /** Other pauses than the defaults of copy-walk.ts. */

@@ -1,4 +1,5 @@
 import { balanceRow } from "./balance-row.ts";
+import { classRow, shedRow } from "./class-rows.ts";
 import type { CopyRow } from "./copy-row.ts";
 import { pinRow } from "./pin-row.ts";
 import { raiseRow, repairRow } from "./repair-rows.ts";
@@ -9,6 +10,8 @@ export const copyRows = {
   raise: raiseRow,
   rebalance: balanceRow,
   pin: pinRow,
+  class: classRow,
+  shed: shedRow,
 } satisfies Record<string, CopyRow>;
 
 export type CopyCause = keyof typeof copyRows;

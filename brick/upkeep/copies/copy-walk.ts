@@ -11,6 +11,9 @@ export const stuckScanMs = 30_000;
 /** That pause doubles up to this while nothing changes, as where copies outnumber the bricks. */
 const stuckScanMsMax = 3_600_000;
 
+/** What is only counted is counted again after this many times the length of a scan. */
+const pausePerRecount = 100;
+
 /** Scans precede all moves, because they find what is most urgent. */
 const scanRank = -1;
 /** The rank of a shard that needed no move: after every pass that acts. */
@@ -32,6 +35,8 @@ export class CopyWalk extends CycleWalk {
   readonly #skipsScans: boolean;
   readonly #stuckScanMs: number;
   #begunMs = 0;
+  #recountMs = stuckScanMs;
+  #hasMovedAll = false;
   #view: number | undefined;
   #changeCount = 0;
   #backoffMs = 0;
@@ -45,10 +50,15 @@ export class CopyWalk extends CycleWalk {
     this.#stuckScanMs = row.stuckScanMs ?? stuckScanMs;
   }
 
+  /** Whether all that was due at some time has been moved. Hosts may have added more since. */
+  get isPassed(): boolean {
+    return this.isClean || this.#hasMovedAll;
+  }
+
   override restart(): void {
     super.restart();
     // A goal can come back, as when a drain is cancelled and begun again.
-    this.isClean = this.isScanned = false;
+    this.isClean = this.isScanned = this.#hasMovedAll = false;
     this.#rankByPass();
   }
 
@@ -89,6 +99,7 @@ export class CopyWalk extends CycleWalk {
     if (is === "missed" || (is === "waiting" && !this.backlog.has("blocked", "waiting"))) {
       this.repeatBy(nowMs + retryMs);
     }
+    if (is === "elsewhere") this.repeatBy(nowMs + this.#recountMs);
     if (is === "stuck") this.repeatBy(nowMs + this.#stuckScanMs);
     if (is === "missed" || is === "stuck") this.isClean = false;
     if (is === "missed" && !this.backlog.has("stuck")) this.#rankByPass();
@@ -118,6 +129,7 @@ export class CopyWalk extends CycleWalk {
 
   override finish(nowMs: number): void {
     const hasActed = this.isActing;
+    this.#hasMovedAll ||= hasActed && !this.hasWorkLeft;
     super.finish(nowMs);
     if (hasActed || this.isActing) this.#rankByPass();
   }
@@ -130,6 +142,8 @@ export class CopyWalk extends CycleWalk {
       const isStalled = found.has("blocked") && countIn(found) === countIn(this.backlog);
       this.#rescanMs = nextCountMs(this.#begunMs, nowMs, isStalled ? stuckScanMs : retryMs);
     }
+    this.#recountMs = Math.max(stuckScanMs, pausePerRecount * (nowMs - this.#begunMs));
+    if (found.has("elsewhere")) this.#rescanMs = nowMs + this.#recountMs;
     [this.backlog, this.#found] = [found, new Backlog()];
     this.isScanned = true;
     this.isClean = !found.has("due", "missed", "stuck");

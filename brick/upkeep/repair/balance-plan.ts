@@ -5,7 +5,7 @@ import {
   usedShareOf,
 } from "../../cluster/cluster-state.ts";
 import { classRankOf } from "../../cluster/placement/device-classes.ts";
-import { domainCount, domainsOf } from "../../cluster/placement/failure-domain.ts";
+import { isCloser } from "../../cluster/placement/failure-domain.ts";
 import { isRebalancing } from "../../cluster/placement/fair-share.ts";
 import { lastingPlacement } from "../../cluster/placement/placement.ts";
 import { compare, type Redundancy } from "../../cluster/placement/redundancy.ts";
@@ -22,7 +22,7 @@ export function planMoves(state: ClusterState, wanted: Redundancy, extent: Exten
   return planFragmentMoves(state, wanted, extent, (brick) => isRebalancing(state, brick));
 }
 
-function areAllUp(state: ClusterState, { holders }: Extent): boolean {
+export function areAllUp(state: ClusterState, { holders }: Extent): boolean {
   const bricks = holders.map((holder) => brickOf(state, holder));
   return bricks.every((brick) => brick?.status === "up" && isReachable(brick));
 }
@@ -52,10 +52,7 @@ export function planMove(
     if (holders.includes(target) || !isRebalancing(state, target)) continue;
     for (const from of misplaced) {
       const kept = holders.filter((holder) => holder !== from);
-      const isCloser = domainsOf(state).tiers.some(
-        ({ of }) => domainCount(state, [...kept, target], of) < domainCount(state, holders, of),
-      );
-      if (isCloser || rankOf(target) > rankOf(from)) continue;
+      if (isCloser(state, holders, [...kept, target]) || rankOf(target) > rankOf(from)) continue;
       const chunkBytes = copyBytesOf(extent);
       return { key, owner, chunkBytes, targets: [target], sources: holders, kept, full: true };
     }

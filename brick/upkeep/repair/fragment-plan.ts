@@ -98,7 +98,7 @@ export function planFragmentMoves(
 }
 
 /** The target copies the fragment from its holder, or else rebuilds it from the other sources. */
-function relocationOf(
+export function relocationOf(
   state: ClusterState,
   extent: Extent,
   index: number,

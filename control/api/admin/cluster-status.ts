@@ -1,4 +1,10 @@
-import { brickOf, type ClusterState, isReachable } from "../../../brick/cluster/cluster-state.ts";
+import { deviceClasses } from "../../../brick/cluster/brick-reports.ts";
+import {
+  type BrickRecord,
+  brickOf,
+  type ClusterState,
+  isReachable,
+} from "../../../brick/cluster/cluster-state.ts";
 import { isLasting } from "../../../brick/cluster/placement/failure-domain.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { ofAllVolumes } from "../../health/concerns.ts";
@@ -174,12 +180,9 @@ function sumOf({ node, stats }: Reports, pick: (stats: BrickStats) => number): n
  * Totals the space. Capacity = used + free + reserve + the unused space of unreachable bricks. A
  * brick that is leaving counts only with the data that it still has.
  */
-function spaceOf(reports: Reports): Status["space"] {
-  const { node, stats } = reports;
-  const state = node.control.state();
-  const total = (pick: (stats: BrickStats) => number) => sumOf(reports, pick);
+function spaceOn(bricks: readonly BrickRecord[], stats: Reports["stats"]) {
   const sums = { capacityBytes: 0, usedBytes: 0, freeBytes: 0, reserveBytes: 0 };
-  for (const brick of Object.values(state.bricks)) {
+  for (const brick of bricks) {
     if (brick.spare || !(isLasting(brick) || brick.status === "draining")) continue;
     // Unreachable bricks still have their data, so count them with their last reported usage.
     const space = stats.get(brick.number) ?? { ...brick, freeBytes: 0, reserveBytes: 0 };
@@ -189,9 +192,27 @@ function spaceOf(reports: Reports): Status["space"] {
     sums.freeBytes += space.freeBytes;
     sums.reserveBytes += space.reserveBytes;
   }
+  return sums;
+}
+
+/** The space of each device class that holds data. */
+export function spaceByClass({ state, stats }: Pick<HealthInput, "state" | "stats">) {
+  return [...deviceClasses, undefined].flatMap((deviceClass) => {
+    const bricks = Object.values(state.bricks).filter((it) => it.deviceClass === deviceClass);
+    const { capacityBytes, usedBytes, freeBytes } = spaceOn(bricks, stats);
+    return capacityBytes > 0 ? { deviceClass, capacityBytes, usedBytes, freeBytes } : [];
+  });
+}
+
+function spaceOf(reports: Reports): Status["space"] {
+  const { node, stats } = reports;
+  const state = node.control.state();
+  const total = (pick: (stats: BrickStats) => number) => sumOf(reports, pick);
   const copies = usualCopies(Object.values(state.volumes));
+  const classes = spaceByClass({ state, stats });
   return {
-    ...sums,
+    ...spaceOn(Object.values(state.bricks), stats),
+    ...(classes.length > 1 && { classes }),
     writableBytes: writableBytesBy(state, stats, copies),
     copies,
     reclaimableBytes: total((brick) => brick.reclaimableBytes),

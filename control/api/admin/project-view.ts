@@ -106,7 +106,8 @@ export function jobsAt(viewpoint: Viewpoint, jobs: Job[]): Job[] {
   return jobs
     .filter(
       ({ kind, volume = "" }) =>
-        ["erase", "restore", "code", "flatten"].includes(kind) && Object.hasOwn(volumes, volume),
+        ["erase", "restore", "code", "flatten", "rebalance"].includes(kind) &&
+        Object.hasOwn(volumes, volume),
     )
     .map((job) => ({ ...job, waitsFor: job.waitsFor && "an admin can see why" }));
 }

@@ -17,6 +17,7 @@ import { offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { targetNameOf } from "../../../brick/logical-unit/target-name.ts";
 import { quotaPoolOf } from "../../../brick/volume/attach/space.ts";
 import { brickConditionOf } from "../../health/bricks/disk-problems.ts";
+import { classPlacementOf } from "../../health/volumes/class-placement.ts";
 import { codingOf } from "../../health/volumes/coding.ts";
 import { pinnedCopyOf } from "../../health/volumes/pinned-copy.ts";
 import { conditionFinder } from "../../health/volumes/volume-conditions.ts";
@@ -117,6 +118,7 @@ export function volumeViews(reports: Reports, volumes: readonly VolumeRecord[]):
       code: offeredCodeOf(volume),
       compress: volume.compress,
       deviceClass: volume.deviceClass,
+      placement: classPlacementOf(facts, volume),
       coding: codingOf(facts, volume),
       pin: pinnedCopyOf(facts, volume),
       limits: volume.limits,

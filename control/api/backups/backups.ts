@@ -15,6 +15,7 @@ import {
   type RepositoryRecord,
   repositoryById,
 } from "../../../brick/cluster/records/backups.ts";
+import type { ClassPreference } from "../../../brick/cluster/records/class-preference.ts";
 import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
 import { inheritedLabels, type Labels } from "../../../brick/cluster/records/labels.ts";
 import type { Owned } from "../../../brick/cluster/records/projects.ts";
@@ -286,7 +287,7 @@ function warnOfDamage({ deps, warnings }: Admin, name: string, id: string): void
 /** What was not asked for is as in the original. Other copies leave out the original's code. */
 function formOf(
   state: ClusterState,
-  original: Parameters<typeof inheritedForm>[1] | undefined,
+  original: (Parameters<typeof inheritedForm>[1] & ClassPreference) | undefined,
   asked: ReturnType<typeof protectionAskedFor>,
 ) {
   const old = original ? inheritedForm(state, original) : {};

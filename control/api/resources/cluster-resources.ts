@@ -75,6 +75,13 @@ const jobResult = z.object({
   ),
 });
 
+const classSpace = z.object({
+  deviceClass: about(z.enum(deviceClasses).optional(), "absent for bricks of unknown class"),
+  capacityBytes: bytes,
+  usedBytes: bytes,
+  freeBytes: bytes,
+});
+
 /** A long-running task. Most start automatically; those that a caller starts have an id. */
 export const job = z
   .object({
@@ -84,7 +91,7 @@ export const job = z
         ...(["repair", "drain", "rebalance", "erase", "replicate", "pin", "code"] as const),
         ...(["backup", "restore", "prune", "verify", "digest", "resync", "flatten"] as const),
       ]),
-      "repair: missing copies are rebuilt; erase: a host sanitizes a volume; replicate: a volume gets more copies; pin: a pinned copy catches up; code: cold data are coded, compressed or turned back into copies; resync: a mirror compares its sites; flatten: a long chain of clones is shortened",
+      "repair: missing copies are rebuilt; rebalance: data move to a new brick or another device class; erase: a host sanitizes a volume; replicate: a volume gets more copies; pin: a pinned copy catches up; code: cold data are coded, compressed or turned back into copies; resync: a mirror compares its sites; flatten: a long chain of clones is shortened",
     ),
     state: z.enum(["running", "done", "failed"]),
     what: about(z.string(), "a sentence for people"),
@@ -175,6 +182,10 @@ export const overview = z
       hiddenBytes: about(bytes, "the part of the garbage that lies in partly overwritten chunks"),
       reserveBytes: about(z.int(), "set aside for garbage collection and repair"),
       writtenBytes: about(bytes, "written by volumes, before copies and deduplication"),
+      classes: about(
+        z.array(classSpace).optional(),
+        "by device class; absent if there is only one",
+      ),
     }),
     traffic,
     failuresMax: about(count, "how many bricks may be down at a time before the cluster stops"),
@@ -254,6 +265,17 @@ export const volume = z
     code: about(z.enum(codeNames).optional(), "the erasure code k+m for its cold data, if any"),
     compress: about(z.literal(true).optional(), "its cold data are compressed"),
     deviceClass: about(z.enum(deviceClasses).optional(), "the class that its data prefer, if any"),
+    placement: about(
+      z
+        .object({
+          space: about(z.enum(["open", "full", "absent"]), "whether that class takes new data"),
+          moving: about(z.boolean(), "existing copies are being moved to it"),
+          counted: about(z.boolean(), "false while END is counting: otherBytes is then too small"),
+          otherBytes: about(bytes, "copies on other disks; not counted if all are of one class"),
+        })
+        .optional(),
+      "how its data lie with respect to its device class",
+    ),
     coding: about(coding.optional(), "absent if all its data are, and stay, in plain copies"),
     pin: about(
       z

@@ -39,7 +39,7 @@ import {
 import { address, failureDomain, reachableAddress } from "../values.ts";
 import { withoutPinsOn } from "../volumes/pin-commands.ts";
 import { brickFacts, brickHealth, spacePressure } from "./brick-schema.ts";
-import { withGrowth, withSubstitute } from "./growth.ts";
+import { withGrowth, withShedding, withSubstitute } from "./growth.ts";
 import { withoutSecretHolder } from "./secret-commands.ts";
 
 /** The health of a brick that has not reported any. */
@@ -244,7 +244,12 @@ function announceBrick(state: ClusterState, command: CommandOf<"announceBrick">)
   const restarted = boot !== brick.boot;
   const { rolledBackBoot, machine, deviceClass } = command;
   const { deviceClass: _class, isStopping: _stopping, impairment: _impairment, ...rest } = brick;
-  const { hasFailedDisk: _failure, isUnmounted: _unmounted, ...kept } = withoutRebuild(rest);
+  const {
+    hasFailedDisk: _failure,
+    isUnmounted: _unmounted,
+    classMove: _move,
+    ...kept
+  } = withoutRebuild(rest);
   const others = Object.values(state.bricks).filter((other) => other !== brick);
   const isRolledBack = rolledBackBoot !== undefined && rolledBackBoot !== brick.rolledBack?.boot;
   const announced: BrickRecord = {
@@ -546,9 +551,8 @@ function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">): Appl
   const warnedPercent = spaceThresholds.findLast(
     (threshold) => percent >= (threshold <= before ? threshold - spaceHysteresis : threshold),
   );
-  return done(
-    withBrick(state, { ...noted, ...(warnedPercent !== undefined && { warnedPercent }) }),
-  );
+  const warned = { ...noted, ...(warnedPercent !== undefined && { warnedPercent }) };
+  return done(withBrick(state, withShedding(state, brick, warned)));
 }
 
 export function setVoter(state: ClusterState, command: CommandOf<"setVoter">): Applied {

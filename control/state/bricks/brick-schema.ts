@@ -51,6 +51,7 @@ export const brickHealth = z.object({
   repairPending: counter,
   deferredBranches: branchList.or(z.literal("any")).optional(),
   balanced: z.object({ goal: z.string().max(16), shardCount: counter }).optional(),
+  classMoved: z.object({ upTo: counter, shardCount: counter }).optional(),
   keysLacking: counter,
   brokenLinks: z.array(brickNumber).max(brokenLinksMax).readonly(),
   badLinks: z.array(badLink).max(brokenLinksMax).readonly().optional(),

@@ -6,6 +6,7 @@ import {
   volumesIn,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isInWritePath } from "../../../brick/cluster/placement/bypass.ts";
+import { headroomLeft, lacksHeadroom } from "../../../brick/cluster/placement/class-moves.ts";
 import { domainCount, domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import {
   isAllMoved,
@@ -14,7 +15,13 @@ import {
 } from "../../../brick/cluster/placement/fair-share.ts";
 import { stays, takesNew } from "../../../brick/cluster/placement/placement.ts";
 import { writingBricks } from "../../../brick/cluster/placement/redundancy.ts";
-import { fillOf, isCounting, mayTake } from "../../../brick/cluster/space/brick-space.ts";
+import {
+  fillOf,
+  garbageOf,
+  isCounting,
+  mayTake,
+  obeysReleases,
+} from "../../../brick/cluster/space/brick-space.ts";
 import { hasFeature } from "../../../brick/rpc/feature-level.ts";
 import type { BrickNumber } from "../../../brick/sizes.ts";
 
@@ -28,6 +35,25 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
 /** Marks a brick that enters service as a rebalancing target if it is emptier than the others. */
 export function withGrowth(state: ClusterState, brick: BrickRecord): BrickRecord {
   return { ...brick, rebalancing: !brick.spare && isBelowShare(state, brick) };
+}
+
+/**
+ * Begins a class move if the `reported` space shows that new data take a flash brick's headroom.
+ * A brick that has just started looks fuller than it is, and so begins none.
+ */
+export function withShedding(
+  state: ClusterState,
+  before: BrickRecord,
+  reported: BrickRecord,
+): BrickRecord {
+  const isFilling =
+    [before, reported].every(obeysReleases) &&
+    reported.usedBytes > before.usedBytes &&
+    garbageOf(reported).storedBytes > garbageOf(before).storedBytes;
+  const isDue = isFilling && lacksHeadroom(state, reported, headroomLeft.toBegin);
+  return isDue && hasFeature(state, "deviceClasses")
+    ? { classMove: state.version, ...reported }
+    : reported;
 }
 
 /** If a pinned copy that ends has left its brick nearly full, emptier bricks take data from it. */

@@ -280,6 +280,7 @@ const examples: Examples = {
     { type: "resizeVolume", name: exampleVolume.name, sizeBytes: 2 ** 31, shrink: true },
   ],
   protectVolume: [{ type: "protectVolume", name: exampleVolume.name, copies: 3 }],
+  endClassMoves: [{ type: "endClassMoves", upTo: 100 }],
   copiesMade: [{ type: "copiesMade", uuid: exampleVolume.uuid, copies: 3 }],
   noteUsedSpace: [{ type: "noteUsedSpace", used: [{ name: "lab", usedBytes: 4096 }] }],
   averageContributions: [{ type: "averageContributions" }],

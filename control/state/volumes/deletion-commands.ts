@@ -290,7 +290,7 @@ function withoutData(
   const kept = keepSnapshots ? lastingSnapshots(state, uuid) : [];
   const after = withoutUnit(withoutHistoryOf(state, uuid, kept, unattended), uuid);
   if (kept.length === 0) return after;
-  const { pin: _pin, ...rest } = volume;
+  const { pin: _pin, classMove: _move, ...rest } = volume;
   const branch = state.branchNext;
   const record = { ...rest, branch, origins: [], access: {}, open: false, loopback: false };
   return { ...after, destroyed: { ...state.destroyed, [uuid]: record }, branchNext: branch + 1 };

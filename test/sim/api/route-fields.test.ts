@@ -103,6 +103,7 @@ const samples: readonly (readonly [fields: RegExp, ...values: unknown[]])[] = [
   [/^iops|Max$/, 500, 3],
   [/^volume$/, spare],
   [/^code$/, "2+1"],
+  [/^deviceClass$/, "hdd"],
   [/^limits$/, { iops: 500 }],
   [/^selector$/, { label: "tier" }],
   [/^keep$/, { weekly: 2 }],
@@ -193,6 +194,7 @@ test("a repeated restore is refused if its project, labels or protection would b
     { copies: 1 },
     { code: "2+1" },
     { compress: true },
+    { deviceClass: "hdd" },
   ]) {
     assert.match((await dryRun(route, { ...fields, ...more })).refusal, /exists with/);
   }

@@ -73,6 +73,7 @@ export const dialGroups = [
   "blackout",
   "links",
   "quorum",
+  "classes",
 ] as const;
 export type DialGroup = (typeof dialGroups)[number];
 

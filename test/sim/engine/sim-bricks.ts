@@ -72,7 +72,7 @@ export interface SimClusterOptions {
   readonly domains?: readonly string[];
   /** The machine names of the first bricks. Later bricks each get their own machine. */
   readonly machines?: readonly string[];
-  readonly deviceClasses?: readonly ("ssd" | "hdd")[];
+  readonly deviceClasses?: readonly ("ssd" | "hdd" | undefined)[];
   /** Overrides the default latency and fault settings of every disk. */
   readonly disk?: Partial<DiskDials>;
   readonly memory?: Partial<MemoryParts>;

@@ -4,6 +4,7 @@ import { bootstrapDefault } from "../../../control/control.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { BadLinks } from "./bad-links.ts";
 import { Blackouts } from "./blackout.ts";
+import { ClassChanges, mixedBricksOf } from "./class-changes.ts";
 import { Client, type ClientCounts } from "./client.ts";
 import { type CodeChangeCounts, CodeChanges, coldAfterMsOf, fullAfterMs } from "./code-changes.ts";
 import { Convergence, type ConvergenceCounts } from "./convergence.ts";
@@ -22,6 +23,7 @@ import {
   quickened,
 } from "./fault-dials.ts";
 import { type FaultCounts, FaultInjector } from "./fault-plan.ts";
+import { readEverything } from "./final-reads.ts";
 import { ForcedQuorum } from "./forced-quorum.ts";
 import { type GcReport, GcWatch } from "./gc-watch.ts";
 import { Histories } from "./histories.ts";
@@ -93,6 +95,7 @@ export interface SimulationReport {
     Blackouts["counts"] &
     BadLinks["counts"] &
     ForcedQuorum["counts"] &
+    Partial<ClassChanges["counts"]> &
     OccupancyCounts;
   readonly partitions: Readonly<Record<PartitionKind, number>>;
   readonly partitionShapes: ReadonlySet<string>;
@@ -149,9 +152,6 @@ export async function simulate(
   return run.report(await run.go());
 }
 
-/** Pause before a failed final read is retried. */
-const retryMs = 500;
-
 class Run {
   readonly #options: SimulationOptions;
   readonly #cluster: SimCluster;
@@ -169,6 +169,7 @@ class Run {
   readonly #failover: Failover;
   readonly #chain: SnapshotChain | null;
   readonly #codes: CodeChanges | null;
+  readonly #classes: ClassChanges | null;
   readonly #tenant: Tenant | null;
   readonly #turnover: Turnover;
   readonly #disks: DiskTrouble;
@@ -191,6 +192,7 @@ class Run {
     this.#prng = new Prng(seed + 0.5 * 2 ** 32);
     const copies = bricks > 3 && this.#prng.chance(0.2) ? 3 : 2;
     const coldAfterMs = coldAfterMsOf(options);
+    const mixed = mixedBricksOf(options);
     this.#cluster = new SimCluster({
       // Runs last only minutes, so shorten the delay before a shard's map is moved.
       timing: { transferAfterMs: 60_000 },
@@ -204,6 +206,7 @@ class Run {
       encrypt: isEncrypted(seed),
       ...(isFullRun(seed, options.dials) && { capacityBytes: fullBrickBytes }),
       machines: machinesOf(options),
+      ...mixed,
       rewriteOptions: {
         ...(isCompacting(seed) && rewriteOptions),
         ...(coldAfterMs !== null && { coldAfterMs }),
@@ -253,6 +256,7 @@ class Run {
       : null;
     this.#occupancy = new Occupancy(scene, () => this.#counts().faults.no_space ?? 0);
     this.#codes = coldAfterMs === null ? null : new CodeChanges(scene, isHarmed);
+    this.#classes = mixed && new ClassChanges(scene, mixed);
     this.#tenant = hasTenant(options) ? new Tenant(scene) : null;
     this.#quorum = new ForcedQuorum(this.#cluster, options);
     const atlas = new FaultAtlas(this.#cluster);
@@ -290,6 +294,7 @@ class Run {
         await this.#cluster.submit({ type: "pinVolume", name: volumeName, brick: pin });
       }
       await this.#occupancy.prepare();
+      if (this.#classes !== null) await this.#classes.prepare();
       if (this.#tenant !== null) await this.#tenant.prepare();
       this.#startScene();
       for (let at = 0; at < this.#options.clients; at += 1) this.#startClient();
@@ -310,11 +315,12 @@ class Run {
       if (this.#violation !== null) return this.#violation;
       this.#convergence.end();
       await this.#cluster.settled();
-      if (this.#codes !== null || this.#tenant !== null) this.#gc?.stopWriting();
+      if ((this.#codes ?? this.#tenant ?? this.#classes) !== null) this.#gc?.stopWriting();
       if (this.#codes !== null) await this.#codes.finish();
       await this.#copiesMade();
       this.#status.end();
-      await this.#readEverything();
+      const unread = await readEverything(this.#cluster, this.#clients[0]!, workingSetSectors);
+      this.#violation ??= unread;
       const volume = this.#cluster.volumeAt(this.#cluster.bricks[0]!)!;
       await world.complete(this.#counters.checkAll(volume), 2 * patienceMs);
       const found =
@@ -323,6 +329,7 @@ class Run {
         replicasThatDiffer(this.#cluster) ??
         this.#checkCopied() ??
         this.#checkHistories() ??
+        (this.#classes && (await this.#classes.check())) ??
         (this.#tenant && (await this.#tenant.check())) ??
         (await this.#occupancy.check()) ??
         this.#violation;
@@ -384,6 +391,7 @@ class Run {
         ...this.#ofMachines[1].counts,
         ...this.#occupancy.counts,
         ...this.#quorum.counts,
+        ...this.#classes?.counts,
       },
       partitions: this.#misfortune.partitions.counts,
       partitionShapes: this.#misfortune.partitions.shapes,
@@ -442,6 +450,7 @@ class Run {
       ...this.#ofMachines.map((faults) => faults.run(this.#options, this.#clients[0]!)),
       ...this.#occupancy.run(this.#options.hours * 3_600_000),
       ...(this.#codes?.run(this.#options.hours * 3_600_000) ?? []),
+      ...(this.#classes?.run(this.#options.hours * 3_600_000) ?? []),
       ...(this.#tenant?.run() ?? []),
     ];
     for (const trouble of running) {
@@ -514,39 +523,6 @@ class Run {
 
   #isHarmed(brick: BrickNumber): boolean {
     return this.#disks.isHarmed(brick) || this.#olderCopies.harmed.has(brick);
-  }
-
-  async #readEverything(): Promise<void> {
-    const { world, bricks } = this.#cluster;
-    const reader = this.#clients[0]!;
-    for (const brick of bricks) {
-      await world.runUntil(() => this.#cluster.volumeAt(brick) !== undefined);
-      for (let sector = 0; sector < workingSetSectors; sector += sectorsPerGrain) {
-        const ok = await this.#readAtLast(reader, brick, sector);
-        if (!ok) {
-          this.#violation ??= `sector ${sector} cannot be read at the end, through brick ${brick}`;
-          return;
-        }
-      }
-    }
-  }
-
-  /**
-   * Reads a grain at the end of the run, with retries: the cluster may notice only now that a brick
-   * was down.
-   */
-  async #readAtLast(reader: Client, brick: BrickNumber, sector: number): Promise<boolean> {
-    const { world } = this.#cluster;
-    const endMs = world.clock.nowMs + 2 * patienceMs;
-    for (;;) {
-      const volume = this.#cluster.volumeAt(brick);
-      if (volume !== undefined) {
-        const read = reader.read(volume, sector, sectorsPerGrain);
-        if (await world.complete(read, 2 * patienceMs)) return true;
-      }
-      if (world.clock.nowMs >= endMs) return false;
-      await world.runFor(retryMs);
-    }
   }
 
   /** Checks that all data becomes fully replicated in time. */

@@ -27,7 +27,7 @@ export const kubernetesPrefix = "csi.storage.k8s.io/";
 
 export function classIn(parameters: Parameters): VolumeClass {
   refuseUnknown(parameters, Object.keys(classSchemas));
-  return parseSettings(classSchemas, parameters, "parameter ");
+  return parseSettings(classSchemas, parameters, (name) => `parameter ${name}`);
 }
 
 /** A misspelt `encrypt` must not give an unencrypted volume. */

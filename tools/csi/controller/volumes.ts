@@ -202,11 +202,12 @@ export async function validateCapabilities(
   return message === "" ? { confirmed: { volumeCapabilities, parameters } } : { message };
 }
 
-function classOf({ copies, code, compress, encrypted, limits, labels }: Volume) {
+function classOf({ copies, code, compress, deviceClass, encrypted, limits, labels }: Volume) {
   return {
     copies,
     code: code ?? "off",
     compress: compress ?? false,
+    deviceClass: deviceClass ?? "none",
     encrypt: encrypted,
     iops: limits?.iops ?? 0,
     bandwidth: limits?.bytesPerSecond ?? 0,

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import type { Protection } from "../../../control/api/resources/cluster-resources.ts";
-import { codeSetting, copiesDefault } from "../../../control/state/values.ts";
+import { classSetting, codeSetting, copiesDefault } from "../../../control/state/values.ts";
 import { bandwidthLimitSchema, copiesSchema, iopsLimitSchema, parseOptional } from "./options.ts";
 
 /** What a StorageClass of Kubernetes, or a storage of Proxmox, sets for each of its new volumes. */
@@ -26,24 +26,30 @@ export const settingSchemas = {
   // These name schedules, whose retention can change. The parameters of a class cannot.
   snapshots: objectName,
   backups: objectName,
+  deviceClass: classSetting,
 };
 
-/** Null where nothing is set. */
+/** Null where nothing is set. The device class is absent then, so request hashes lack it. */
 export type Settings<Schemas = typeof settingSchemas> = {
-  readonly [Name in keyof Schemas]: z.output<Schemas[Name]> | null;
-};
+  readonly [Name in Exclude<keyof Schemas, "deviceClass">]: z.output<Schemas[Name]> | null;
+} & { readonly deviceClass?: z.output<typeof classSetting> };
 
-/** Throws a `UsageError`, in which `prefix` stands before the setting's name. */
+/** A setting's name as an option: `deviceClass` is `device-class`. */
+export function optionName(setting: string): string {
+  return setting.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
+}
+
+/** Throws a `UsageError`, which calls a setting by its `labelOf`. */
 export function parseSettings<Schemas extends Record<string, z.ZodType>>(
   schemas: Schemas,
   given: Readonly<Record<string, string | undefined>>,
-  prefix: string,
+  labelOf: (setting: string) => string,
 ): Settings<Schemas> {
   const values = Object.entries(schemas).map(([name, schema]) => [
     name,
-    parseOptional(prefix + name, given[name], schema),
+    parseOptional(labelOf(name), given[name], schema),
   ]);
-  return Object.fromEntries(values);
+  return Object.fromEntries(values.filter(([name, value]) => name !== "deviceClass" || value));
 }
 
 /** Copies and code, with their defaults. A code brings its own number of copies. */
@@ -56,7 +62,8 @@ function protectionOf({ copies, code }: Settings) {
 export function settingsOf(settings: Settings) {
   const { compress, iops, bandwidth } = settings;
   const limits = { iops: iops ?? 0, bytesPerSecond: bandwidth ?? 0 };
-  return { ...protectionOf(settings), compress: compress ?? false, limits };
+  const deviceClass = settings.deviceClass ?? "none";
+  return { ...protectionOf(settings), compress: compress ?? false, deviceClass, limits };
 }
 
 /** The item of `GET /v1/codes` that holds for volumes with these settings. */

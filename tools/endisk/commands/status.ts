@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
 import { printableJson } from "../../../brick/printable.ts";
+import { strayText } from "../../../control/api/resources/class-text.ts";
 import type {
   Brick,
   DeletedVolume,
@@ -24,6 +25,7 @@ type StatusOptions = AdminOptions & { check?: boolean; watch?: boolean; all?: bo
 const watchEveryMs = 2000;
 /** Limit on listed volumes, so that the problems printed above them stay on the screen. */
 const volumesShownMax = 20;
+const straysShownMax = 3;
 
 export function addStatus(endisk: Command): void {
   withClusterOptions(
@@ -67,10 +69,12 @@ export function statusText(status: Status, wallMs: number, all: boolean): string
     ...jobLines(status),
     "",
     `space   ${used}, ${sizeText(space.freeBytes)} free, ${sizeText(space.reserveBytes)} in reserve`,
+    ...(space.classes ?? []).map(classLine),
     ...unreachableLine(space),
     ...reclaimableLine(space),
     `written ${sizeText(space.writtenBytes)} by volumes, before copies and deduplication`,
     ...deletedLine(status.deletedVolumes),
+    ...strayLines(status.volumes, all),
     ...(all ? internalLines(status) : []),
     "",
     // The problems are spelled out above.
@@ -79,6 +83,20 @@ export function statusText(status: Status, wallMs: number, all: boolean): string
     "",
     all ? volumesText(status.volumes, markedTable) : largestVolumesText(status.volumes),
   ].join("\n");
+}
+
+function classLine(space: NonNullable<Status["space"]["classes"]>[number]): string {
+  const { deviceClass = "unknown class", usedBytes, capacityBytes, freeBytes } = space;
+  return `        ${deviceClass}: ${sizeText(usedBytes)} used of ${sizeText(capacityBytes)}, ${sizeText(freeBytes)} free`;
+}
+
+/** One line for each volume with data outside its device class. */
+function strayLines(volumes: readonly Volume[], all: boolean): string[] {
+  const lines = volumes.flatMap((volume) => strayText(volume) ?? []).map((it) => `class   ${it}`);
+  const moreCount = all ? 0 : lines.length - straysShownMax;
+  if (moreCount <= 0) return lines;
+  const more = `        and ${counted(moreCount, "more volume")}, see \`endisk status --all\``;
+  return [...lines.slice(0, straysShownMax), more];
 }
 
 /** The volumes with the most data, in the given order. */

@@ -46,6 +46,14 @@ export function waitForCoding(options: AdminOptions, volume: Volume): Promise<Vo
   });
 }
 
+/** Waits until a volume's copies have moved to its device class, as far as they can. */
+export function waitForClass(options: AdminOptions, volume: Volume): Promise<Volume> {
+  return waitForVolume(options, volume, ({ name, placement }, jobs) => {
+    if (placement === undefined || (placement.counted && !placement.moving)) return null;
+    return { job: jobs.find(({ kind, volume }) => kind === "rebalance" && volume === name) };
+  });
+}
+
 /** Waits until a volume's pinned copy is complete, or the volume is unpinned. */
 export function waitForPin(options: AdminOptions, volume: Volume): Promise<Volume> {
   return waitForVolume(options, volume, ({ name, pin }) => {

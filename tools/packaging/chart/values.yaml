@@ -183,7 +183,7 @@ storageClasses:
     reclaimPolicy: Delete
     fsType: ext4
     mountOptions: []
-    # copies, code, compress, encrypt, iops and bandwidth. Without any, a volume has two copies.
+    # copies, code, compress, deviceClass, encrypt, iops and bandwidth. The default is two copies.
     # snapshots and backups each name a schedule: see docs/guides/kubernetes-backups.md.
     parameters: {}
 

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { Brick } from "../../../api/resources/cluster-resources.ts";
+import type { Brick, Overview } from "../../../api/resources/cluster-resources.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
 import { html } from "../parts/html.ts";
@@ -32,7 +32,8 @@ export function BricksPage() {
   return html`<div class="page">
     <header class="title">
       <div><h1>Bricks</h1>
-        <p>${partText(space.freeBytes, space.capacityBytes)} free. ${buildsText(bricks)}</p></div>
+        <p>${partText(space.freeBytes, space.capacityBytes)} free. ${buildsText(bricks)}</p>
+        ${space.classes && html`<p>${space.classes.map(classText).join(" ")}</p>`}</div>
       ${
         isAdmin &&
         html`<div class="actions"><button class="button main" onClick=${() => setAdding(true)}
@@ -54,6 +55,11 @@ export function BricksPage() {
     ${isAdding && html`<${AddBrick} onClose=${stopAdding} />`}
     ${asked && html`<${BrickQuestion} ...${asked} onClose=${() => ask(null)} />`}
   </div>`;
+}
+
+function classText(space: NonNullable<Overview["space"]["classes"]>[number]): string {
+  const name = space.deviceClass?.toUpperCase() ?? "Unknown class";
+  return `${name}: ${partText(space.freeBytes, space.capacityBytes)} free.`;
 }
 
 /** Lists the bricks' versions, which differ only during an upgrade. */

@@ -16,6 +16,7 @@ import { icon } from "../parts/icon.ts";
 import { refusalNotice } from "../parts/notice.ts";
 import { SizeField, sizeBytesOf } from "../parts/size-field.ts";
 import { keepText, usualKeep } from "../snapshots/keep-rules.ts";
+import { ClassChoice, type ClassName } from "./class-choice.ts";
 import { type ColdData, ColdDataChoice } from "./cold-data.ts";
 import { protectionChoice } from "./protection-choice.ts";
 import { type VolumeInput, whatYouGet } from "./what-you-get.ts";
@@ -45,12 +46,12 @@ export function CreateVolumePage() {
 
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const { copies, code, compress, encrypt } = input;
+    const { copies, code, compress, deviceClass, encrypt } = input;
     const added = hosts.includes(newHostChoice) ? hostFields(newHost) : undefined;
     const made = await carryOut(
       api("POST /v1/volumes", {
         ...{ name, sizeBytes: sizeBytesOf(input.size) ?? 0, project },
-        ...{ copies, code, compress, encrypt },
+        ...{ copies, code, compress, deviceClass, encrypt },
         keep: input.snapshots ? usualKeep : undefined,
         hosts: hosts.filter((host) => host !== newHostChoice),
         ...(added && { newHost: added.name, chap: added.chap }),
@@ -85,6 +86,8 @@ export function CreateVolumePage() {
         ${protectionChoice(input.copies, bricks, (copies) => setInput({ ...input, copies, code: undefined }))}
         <${ColdDataChoice} chosen=${input} isEncrypted=${input.encrypt}
           choose=${(chosen: ColdData) => setInput({ ...input, ...chosen })} />
+        <${ClassChoice} chosen=${input.deviceClass ?? "none"}
+          choose=${(deviceClass: ClassName) => setInput({ ...input, deviceClass })} />
         <fieldset><legend>Who may use it</legend><div class="checks">
           ${known?.ok && sortedHosts(known.value.filter(isNamed)).map((host) => hostBox(host.name, hostTitle(host)))}
           ${hostBox(newHostChoice, "A new host")}

@@ -16,6 +16,7 @@ import { VolumePast } from "../snapshots/volume-past.ts";
 import { spanText } from "../text/date-time.ts";
 import { partText, sizeText } from "../text/size.ts";
 import { capital, counted, printable, sentence } from "../text/words.ts";
+import { classFacts } from "./class-choice.ts";
 import { codingFacts } from "./cold-data.ts";
 import { DeleteVolume } from "./delete-volume.ts";
 import { LimitVolume, limitWords } from "./limit-volume.ts";
@@ -135,6 +136,7 @@ function about(volume: Volume, failuresMax: number) {
     ...(usedKnown ? [["Free space for", `${sizeText(freeBytes)} more`]] : []),
     ["Keeps running if", protectionNow(volume, failuresMax)],
     ...codingFacts(volume),
+    ...classFacts(volume),
     ...(volume.pin === undefined ? [] : [["Pinned copy", pinWords(volume.pin)]]),
     ...(volume.limits === undefined ? [] : [["Limits", limitWords(volume.limits)]]),
     ...(volume.source === undefined ? [] : [["Source", sourceText(volume.source)]]),

@@ -5,6 +5,7 @@ import { icon } from "../parts/icon.ts";
 import { type SizeInput, sizeBytesOf } from "../parts/size-field.ts";
 import { usualKeep } from "../snapshots/keep-rules.ts";
 import { sizeText } from "../text/size.ts";
+import type { ClassName } from "./class-choice.ts";
 import type { ColdData } from "./cold-data.ts";
 import { protectionOf } from "./protection.ts";
 
@@ -12,6 +13,7 @@ export interface VolumeInput extends ColdData {
   readonly name: string;
   readonly project?: string | undefined;
   readonly size: SizeInput;
+  readonly deviceClass?: ClassName;
   readonly encrypt: boolean;
   /** Whether the volume gets the default snapshot schedule. */
   readonly snapshots: boolean;
@@ -45,6 +47,7 @@ function commandOf(input: VolumeInput): string {
   const { name, project, size, copies, code, compress, encrypt, snapshots } = input;
   const protection = code ? `--code ${code}` : copies !== 2 && `--copies ${copies}`;
   const options = [protection, compress && "--compress", encrypt && "--encrypt"].filter(Boolean);
+  if ((input.deviceClass ?? "none") !== "none") options.push(`--device-class ${input.deviceClass}`);
   const words = ["endisk volume create", name || "NAME", `--size ${size.text}${size.unit}`];
   const create = [...words, ...options, ...(project ? ["--project", project] : [])].join(" ");
   if (!snapshots) return create;

@@ -21,7 +21,7 @@ import {
 import { storageName, tokenNameOf } from "../../../proxmox/names.ts";
 import { withExamples } from "../../command-line/help.ts";
 import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
-import { parseSettings, settingSchemas } from "../../command-line/volume-settings.ts";
+import { optionName, parseSettings, settingSchemas } from "../../command-line/volume-settings.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 import { addProxmoxAgent, withConfigFolder } from "./proxmox-agent.ts";
 
@@ -54,6 +54,7 @@ export function addProxmox(endisk: Command): void {
     .option("--copies <N>", "copies of each new disk (default: 2)")
     .option("--code <K+M>", "erasure code for the cold data of each new disk")
     .option("--compress", "compress the cold data of each new disk")
+    .option("--device-class <CLASS>", "kind of disk that each new disk prefers: ssd, hdd or none")
     .option("--encrypt", "encrypt each new disk")
     .option("--iops <N>", "limit on the IOPS of each new disk")
     .option("--bandwidth <SIZE>", "limit on the bytes a second of each new disk")
@@ -132,9 +133,12 @@ function settingArguments(options: AddOptions): string[] {
   parseSettings(
     settingSchemas,
     Object.fromEntries(given.map(([name, it]) => [name, `${it}`])),
-    "--",
+    (name) => `--${optionName(name)}`,
   );
-  return given.flatMap(([name, value]) => [`--endisk-${name}`, value === true ? "1" : value]);
+  return given.flatMap(([name, value]) => [
+    `--endisk-${optionName(name)}`,
+    value === true ? "1" : value,
+  ]);
 }
 
 function pvesm(...args: string[]): Promise<string> {

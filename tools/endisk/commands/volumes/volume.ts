@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { exactSizeText, sizeText } from "../../../../brick/metrics/size-text.ts";
 import { attachedHostPrefix } from "../../../../control/api/attach-protocol.ts";
 import type { ReplyOf } from "../../../../control/api/client/api-call.ts";
+import { strayText } from "../../../../control/api/resources/class-text.ts";
 import type { DeletedVolume, Volume } from "../../../../control/api/resources/cluster-resources.ts";
 import { conditionTexts } from "../../../../control/api/resources/volume-condition.ts";
 import { counted } from "../../../../control/state/counted-text.ts";
@@ -27,7 +28,7 @@ import { grantWords } from "../hosts/host.ts";
 import { addMove } from "../project.ts";
 import { addPointInTime } from "../snapshots/point-in-time.ts";
 import { volumesText } from "../status.ts";
-import { waitForCoding, waitForCopies } from "../wait-for-job.ts";
+import { waitForClass, waitForCoding, waitForCopies } from "../wait-for-job.ts";
 import {
   type NewVolumeOptions,
   newVolumeFields,
@@ -94,6 +95,7 @@ export function addVolume(endisk: Command): void {
           shown.condition === "ok" ? null : `volume ${name}: ${conditionTexts[shown.condition]}`,
           sourceText(shown),
           codingText(shown),
+          strayText(shown),
           pinText(shown),
           limitText(shown),
           labelsText(shown),
@@ -205,10 +207,11 @@ async function setProtection(given: string, options: SetOptions): Promise<void> 
   let value = await ask(options, "POST /v1/volumes/{name}/set", { name, ...fields, now });
   if (now) value = await waitForCoding(options, value);
   if (wait) value = await waitForCopies(options, value);
-  const coding = codingText(value);
-  const isMaking = value.copiesMade < value.copies;
+  if (wait) value = await waitForClass(options, value);
+  const notes = [protectionText(value), codingText(value), strayText(value)].filter(Boolean);
+  const isMaking = value.copiesMade < value.copies || value.placement?.moving;
   const next = isMaking ? "\n\n`endisk status --watch` shows how far the copies are" : "";
-  print(options, value, () => `${protectionText(value)}${coding ? `\n\n${coding}` : ""}${next}`);
+  print(options, value, () => notes.join("\n\n") + next);
 }
 
 /** Shows a volume, with a warning if it has only one copy. */

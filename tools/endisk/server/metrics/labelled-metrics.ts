@@ -23,9 +23,16 @@ const ofProblems: Samples = ({ status }) =>
   );
 
 const ofVolumes =
-  (field: "sizeBytes" | "usedBytes"): Samples =>
+  (field: "sizeBytes" | "usedBytes" | "otherClassBytes"): Samples =>
   ({ status }) =>
     status.volumes.flatMap((volume) => sample({ volume: volume.name }, volume[field]));
+
+const ofClasses =
+  (field: "capacityBytes" | "usedBytes" | "freeBytes"): Samples =>
+  ({ status }) =>
+    (status.classes ?? []).flatMap((it) =>
+      sample({ class: it.deviceClass ?? "unknown" }, it[field]),
+    );
 
 const ofTraffic =
   (pick: (sums: Sums) => number): Samples =>
@@ -47,6 +54,16 @@ export const labelledMetricTable: Readonly<Record<string, readonly [help: string
   endisk_problem: ["Problems that `endisk status` shows, at the leader", ofProblems],
   endisk_volume_size_bytes: ["Size of a volume, at the leader", ofVolumes("sizeBytes")],
   endisk_volume_used_bytes: ["Written part of a volume, at the leader", ofVolumes("usedBytes")],
+  endisk_volume_other_class_bytes: [
+    "Copies of a volume outside its device class, at the leader",
+    ofVolumes("otherClassBytes"),
+  ],
+  endisk_class_capacity_bytes: [
+    "Capacity of a device class, at the leader",
+    ofClasses("capacityBytes"),
+  ],
+  endisk_class_used_bytes: ["Used space of a device class, at the leader", ofClasses("usedBytes")],
+  endisk_class_free_bytes: ["Free space of a device class, at the leader", ofClasses("freeBytes")],
   endisk_volume_read_bytes_total: ["Bytes read from a volume", ofTraffic((of) => of.readBytes)],
   endisk_volume_written_bytes_total: [
     "Bytes written to a volume",

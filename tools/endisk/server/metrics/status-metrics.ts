@@ -1,6 +1,7 @@
-import { healthInput } from "../../../../control/api/admin/cluster-status.ts";
+import { healthInput, spaceByClass } from "../../../../control/api/admin/cluster-status.ts";
 import { problemSeverity } from "../../../../control/health/problem-codes.ts";
 import { problemsOf } from "../../../../control/health/problems.ts";
+import { classPlacementOf } from "../../../../control/health/volumes/class-placement.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { askAllStats, isMappedKnown, mappedBytes } from "../../../../control/node/brick-stats.ts";
 
@@ -11,7 +12,13 @@ const cacheMs = 5000;
 export interface StatusFigures {
   readonly problems: readonly { readonly code: string; readonly severity: string }[];
   /** `usedBytes` is absent while a part of the volume is not counted. */
-  readonly volumes: readonly { name: string; sizeBytes: number; usedBytes?: number }[];
+  readonly volumes: readonly {
+    name: string;
+    sizeBytes: number;
+    usedBytes?: number;
+    otherClassBytes?: number;
+  }[];
+  readonly classes?: ReturnType<typeof spaceByClass>;
 }
 
 /** Only the Raft leader exports these, so that sums are right. Others report only `no_leader`. */
@@ -37,9 +44,12 @@ async function gather(node: BrickNode): Promise<StatusFigures> {
   const stats = await askAllStats(node.calls, () => node.control.state());
   const facts = healthInput({ node, stats });
   const mapped = mappedBytes(stats);
-  const volumes = Object.values(facts.state.volumes).map(({ name, sizeBytes, branch }) => {
+  const volumes = Object.values(facts.state.volumes).map((volume) => {
+    const { name, sizeBytes, branch } = volume;
+    const placement = classPlacementOf(facts, volume);
+    const stray = placement?.counted && { otherClassBytes: placement.otherBytes };
     const isKnown = isMappedKnown(facts.state, stats, branch);
-    return { name, sizeBytes, ...(isKnown && { usedBytes: mapped.get(branch) ?? 0 }) };
+    return { name, sizeBytes, ...stray, ...(isKnown && { usedBytes: mapped.get(branch) ?? 0 }) };
   });
-  return { problems: problemsOf(facts), volumes };
+  return { problems: problemsOf(facts), volumes, classes: spaceByClass(facts) };
 }

@@ -1,0 +1,227 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { DeviceClass } from "../../../brick/cluster/brick-reports.ts";
+import { classMovesIn, lacksHeadroom } from "../../../brick/cluster/placement/class-moves.ts";
+import { ownLevels } from "../../../brick/rpc/feature-level.ts";
+import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
+import { Ballast, blockBytes } from "../engine/ballast.ts";
+import type { KnownDisk } from "../engine/known-disk.ts";
+import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
+import { extentsOf, isRepairIdle } from "../testing/replication.ts";
+
+/** Machines a, b and c have the flash bricks 1 to 3, and the spinning ones 4 to 6. */
+async function hybrid(options: SimClusterOptions = {}) {
+  const deviceClasses: DeviceClass[] = ["ssd", "ssd", "ssd", "hdd", "hdd", "hdd"];
+  const machines = [..."abcabc"];
+  const cluster = await SimCluster.start({ bricks: 6, machines, deviceClasses, ...options });
+  return { cluster, deviceClasses };
+}
+
+const smallFlash = {
+  capacitiesBytes: [48, 48, 48, 512, 512, 512].map((size) => size * MiB),
+  segmentBytes: MiB,
+};
+
+function holdersOf(cluster: SimCluster, name = volumeName): number[] {
+  const { branch } = cluster.state.volumes[name]!;
+  return extentsOf(cluster).flatMap((it) => (it.branch === branch ? it.holders : []));
+}
+
+function classesOf(cluster: SimCluster, name = volumeName): string {
+  const classes = holdersOf(cluster, name).map((it) => cluster.state.bricks[it]!.deviceClass);
+  return [...new Set(classes)].sort().join();
+}
+
+function movedBytes(cluster: SimCluster): number {
+  return cluster.totals.bytes("reclassed") + cluster.copiedBytes;
+}
+
+function movesEnded(cluster: SimCluster): Promise<void> {
+  return cluster.poll(() => classMovesIn(cluster.state).length === 0, 180_000);
+}
+
+async function prefer(cluster: SimCluster, deviceClass: string, name = volumeName) {
+  await cluster.api("POST /v1/volumes/{name}/set", { name, deviceClass });
+  await cluster.run(500);
+  await movesEnded(cluster);
+}
+
+async function placementOf(cluster: SimCluster, name = volumeName) {
+  return (await cluster.api("GET /v1/volumes/{name}", { name })).placement!;
+}
+
+function isApart(cluster: SimCluster): boolean {
+  return extentsOf(cluster).every(({ holders }) => cluster.machines.count(holders) > 1);
+}
+
+async function fill(cluster: SimCluster, bytes: number): Promise<Ballast> {
+  const ballast = new Ballast(cluster, volumeName, cluster.options.volumeBytes);
+  const count = bytes / blockBytes;
+  assert.equal(await cluster.world.complete(ballast.fill({ first: 0, count }), 600_000), count);
+  return ballast;
+}
+
+test("large writes, compaction, coding and a drain all follow the volume's class", async () => {
+  const { cluster } = await hybrid({ rewriteOptions: { compactAfterMs: 300 } });
+  const cold: KnownDisk = await cluster.volume("cold", { deviceClass: "HDD" });
+  await cold.fill(16, { through: 1 });
+  assert.equal(classesOf(cluster, "cold"), "hdd");
+  assert.equal(holdersOf(cluster, "cold").filter((it) => it === 4).length, 16, "local copies");
+  for (let at = 0; at < 16; at += 1) await cold.write(at * 4 * KiB, 4 * KiB);
+  await cluster.poll(() => holdersOf(cluster, "cold").length === 2 * 17);
+  assert.equal(classesOf(cluster, "cold"), "hdd");
+  await prefer(cluster, "ssd");
+  await cluster.disk.fill(16, { through: 4 });
+  await cluster.submit({ type: "drainBrick", number: 1, drain: true });
+  await cluster.poll(() => !holdersOf(cluster).includes(1));
+  assert.equal(classesOf(cluster), "ssd");
+  await cluster.api("POST /v1/volumes/{name}/set", { name: "cold", code: "2+1", now: true });
+  await cluster.poll(() => holdersOf(cluster, "cold").length === 3 * 17);
+  assert.equal(classesOf(cluster, "cold"), "hdd");
+  await cold.verify();
+});
+
+test("a change of class moves copies and fragments, with progress, while a host writes", async () => {
+  const { cluster } = await hybrid({ copyBytesPerSecondMax: 256 * KiB });
+  await prefer(cluster, "hdd");
+  await cluster.disk.fill(16);
+  await cluster.api("POST /v1/volumes/{name}/set", { name: volumeName, code: "2+1", now: true });
+  await cluster.poll(() => holdersOf(cluster).length === 3 * 16);
+  await cluster.snapshot("before");
+  await cluster.disk.write(8 * MiB, 4 * MiB);
+  await cluster.api("POST /v1/volumes/{name}/set", { name: volumeName, deviceClass: "ssd" });
+  await cluster.poll(async () => {
+    const { jobs } = await cluster.api("GET /v1/status");
+    return jobs.some(
+      (it) => it.volume === volumeName && it.doneBytes! > 0 && it.totalBytes! > it.doneBytes!,
+    );
+  });
+  await movesEnded(cluster);
+  assert.ok(extentsOf(cluster).every(({ holders }) => holders.every((brick) => brick <= 3)));
+  await cluster.api("POST /v1/volumes/{name}/set", { name: volumeName, deviceClass: "hdd" });
+  // Each of these writes lands on flash, and must not keep the move from ending.
+  for (let grain = 300; (await placementOf(cluster)).moving; grain += 1) {
+    assert.ok(grain < 1300, "the move does not end");
+    await cluster.disk.write(grain * grainBytes, 4 * KiB);
+    await cluster.run(100);
+  }
+  const early = extentsOf(cluster).filter(({ grain }) => grain < 300);
+  assert.ok(early.every(({ holders }) => holders.every((brick) => brick > 3)));
+  assert.ok(isApart(cluster));
+  await cluster.disk.verify();
+});
+
+test("writes that spill during a reboot stay, also if a class is guessed anew", async () => {
+  const { cluster, deviceClasses } = await hybrid({ bricks: 5, gcEveryMs: 500 });
+  await prefer(cluster, "hdd");
+  await cluster.disk.fill(8);
+  await cluster.takeDown(5);
+  await cluster.disk.write(8 * MiB, MiB);
+  await cluster.bringBack(5);
+  await cluster.poll(async () => (await placementOf(cluster)).otherBytes === MiB, 120_000);
+  deviceClasses[3] = "ssd";
+  await cluster.reboot(4);
+  await cluster.run(40_000);
+  assert.equal(movedBytes(cluster), 0);
+  deviceClasses[3] = "hdd";
+  await cluster.reboot(4);
+  await prefer(cluster, "hdd");
+  assert.deepEqual([classesOf(cluster), movedBytes(cluster)], ["hdd", MiB]);
+  await cluster.disk.verify();
+});
+
+test("a class that is absent, on one machine or full refuses no write", async () => {
+  const plain = await SimCluster.start();
+  await prefer(plain, "ssd");
+  await plain.disk.fill(4);
+  assert.equal((await placementOf(plain)).space, "absent");
+
+  const { cluster } = await hybrid({ ...smallFlash, machines: [..."aaabbc"] });
+  await prefer(cluster, "ssd");
+  await fill(cluster, 8 * MiB);
+  assert.equal(holdersOf(cluster).filter((brick) => brick <= 3).length, 8 * 16);
+  await prefer(cluster, "ssd");
+  await fill(cluster, 96 * MiB);
+  assert.ok(isApart(cluster));
+  await cluster.poll(async () => (await placementOf(cluster)).space === "full");
+  assert.ok(Object.values(cluster.state.bricks).every(({ full }) => !full));
+});
+
+test("flash keeps its headroom from large writes, and sheds grains with one small chunk", async () => {
+  const { cluster } = await hybrid(smallFlash);
+  const ballast = await fill(cluster, 64 * MiB);
+  const flash = () => [1, 2, 3].map((brick) => cluster.state.bricks[brick]!);
+  assert.ok(flash().every(({ usedBytes }) => usedBytes < 32 * MiB));
+  const small = () => extentsOf(cluster).filter(({ sectorCount }) => sectorCount === 56);
+  const host = async () => {
+    for (let grain = 1024; grain < 3072; grain += 1) {
+      assert.equal(await ballast.write({ first: grain * 16, count: 7 }), "good");
+      await new Promise<void>((resolve) => void cluster.world.after(20, resolve));
+    }
+  };
+  await cluster.world.complete(host(), 600_000);
+  await cluster.run(5000);
+  await movesEnded(cluster);
+  assert.ok(cluster.totals.bytes("reclassed") > 16 * MiB);
+  assert.ok(small().some(({ holders }) => holders.every((brick) => brick > 3)));
+  const lacking = flash().filter((brick) => lacksHeadroom(cluster.state, brick, 1 / 2));
+  assert.deepEqual(lacking, []);
+  assert.ok(isApart(cluster));
+  assert.equal(await cluster.world.complete(ballast.check(), 600_000), null);
+});
+
+test("data that are wanted in both classes come to rest, and shared ones lie on flash", async () => {
+  const { cluster } = await hybrid({ gcEveryMs: 500 });
+  await prefer(cluster, "hdd");
+  await cluster.disk.fill(8);
+  await cluster.clone("fast");
+  const twin = await cluster.volume("twin", { deviceClass: "hdd" });
+  for (const [grain, data] of cluster.disk.grains) await twin.write(grain * grainBytes, data);
+  await prefer(cluster, "ssd", "fast");
+  await prefer(cluster, "hdd");
+  await prefer(cluster, "hdd", "twin");
+  const before = movedBytes(cluster);
+  await cluster.run(20_000);
+  assert.deepEqual([classesOf(cluster), classesOf(cluster, "twin")], ["ssd", "hdd"]);
+  assert.equal(movedBytes(cluster), before);
+  for (const disk of cluster.disks.values()) await disk.verify();
+});
+
+test("collection drops the surplus copy that lies on the other class", async () => {
+  const { cluster } = await hybrid({ bricks: 5, copies: 3, gcEveryMs: 500 });
+  await prefer(cluster, "hdd");
+  await cluster.disk.fill(24);
+  assert.equal(classesOf(cluster), "hdd,ssd");
+  await cluster.submit({ type: "protectVolume", name: volumeName, copies: 2 });
+  await cluster.poll(() => holdersOf(cluster).length === 2 * 24);
+  assert.equal(classesOf(cluster), "hdd");
+});
+
+test("rebalancing fills a new brick only with data that suit its class", async () => {
+  const deviceClasses = ["hdd", "hdd", "ssd", "ssd", "ssd", "hdd"] as const;
+  const cluster = await SimCluster.start({ bricks: 4, deviceClasses, capacityBytes: 64 * MiB });
+  await prefer(cluster, "hdd");
+  await fill(cluster, 24 * MiB);
+  await cluster.submit({ type: "setRebalance", mode: "on" });
+  for (const [brick, isFilled] of [
+    [5, false],
+    [6, true],
+  ] as const) {
+    await cluster.join();
+    await cluster.until(() => cluster.state.bricks[brick]?.rebalancing === true);
+    await cluster.poll(
+      () => !cluster.state.bricks[brick]!.rebalancing && isRepairIdle(cluster),
+      180_000,
+    );
+    assert.deepEqual([holdersOf(cluster).includes(brick), classesOf(cluster)], [isFilled, "hdd"]);
+  }
+});
+
+test("an unknown class is refused by name, and any class at feature level 1", async () => {
+  const cluster = await SimCluster.start({ levelsOf: () => ({ ...ownLevels, newest: 1 }) });
+  const set = (deviceClass: string) =>
+    cluster.refusal("POST /v1/volumes/{name}/set", { name: volumeName, deviceClass });
+  assert.match(await set("nvme"), /there is no class nvme/);
+  assert.match(await set("ssd"), /needs feature level 2/);
+  await cluster.volume("plain", { deviceClass: "none" });
+});
