@@ -16,9 +16,13 @@ import { awayBricks } from "./fair-share.ts";
 /** The parts of its headroom below which flash begins to shed, and sheds data that prefer flash. */
 export const headroomLeft = { toBegin: 3 / 4, forPreferring: 1 / 4 } as const;
 
-/** Whether the brick is flash that has less than this part of its headroom left. */
+/**
+ * Whether the brick is flash that has less than this part of its headroom left. It needs no more
+ * than the spinning disks have free. So evenly filled bricks shed nothing when one is taken for
+ * flash, or after an upgrade.
+ */
 export function lacksHeadroom(state: ClusterState, brick: BrickRecord, part = 1): boolean {
-  const share = headroomShareOf(state, brick);
+  const share = Math.min(headroomShareOf(state, brick), mixOf(state).spinningSlackShare);
   return share > 0 && slackShareOf(brick) < part * share;
 }
 

@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../../sizes.ts";
 import type { DeviceClass } from "../brick-reports.ts";
-import { type BrickRecord, type ClusterState, usedShareOf } from "../cluster-state.ts";
-import { hostsShare, slackShareOf } from "../space/brick-space.ts";
+import { type BrickRecord, type ClusterState, isReachable, usedShareOf } from "../cluster-state.ts";
+import { hostsShare, slackBytesOf, slackShareOf } from "../space/brick-space.ts";
 import { isLasting } from "./failure-domain.ts";
 
 /**
@@ -80,6 +80,8 @@ interface Mix {
   readonly byClass: ReadonlyMap<DeviceClass | undefined, readonly BrickRecord[]>;
   readonly isMixed: boolean;
   readonly headroomShare: number;
+  /** The slack of the spinning disks that are up, as a share of the capacity of all. */
+  readonly spinningSlackShare: number;
 }
 
 /** Cached by the state's immutable `bricks` table, because every write needs it. */
@@ -92,7 +94,14 @@ export function mixOf({ bricks }: ClusterState): Mix {
     const bytesOf = (deviceClass: DeviceClass) =>
       (byClass.get(deviceClass) ?? []).reduce((sum, it) => sum + it.capacityBytes, 0);
     const share = (headroomPerSpinningByte * bytesOf("hdd")) / Math.max(1, bytesOf("ssd"));
-    mix = { byClass, isMixed: byClass.size > 1, headroomShare: Math.min(headroomShareMax, share) };
+    const spinning = (byClass.get("hdd") ?? []).filter(isReachable);
+    const slackBytes = spinning.reduce((sum, brick) => sum + slackBytesOf(brick), 0);
+    mix = {
+      byClass,
+      isMixed: byClass.size > 1,
+      headroomShare: Math.min(headroomShareMax, share),
+      spinningSlackShare: slackBytes / Math.max(1, bytesOf("hdd")),
+    };
     mixes.set(bricks, mix);
   }
   return mix;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DeviceClass } from "../../../brick/cluster/brick-reports.ts";
 import { classMovesIn, lacksHeadroom } from "../../../brick/cluster/placement/class-moves.ts";
+import { obeysReleases } from "../../../brick/cluster/space/brick-space.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { Ballast, blockBytes } from "../engine/ballast.ts";
@@ -168,6 +169,22 @@ test("flash keeps its headroom from large writes, and sheds grains with one smal
   assert.deepEqual(lacking, []);
   assert.ok(isApart(cluster));
   assert.equal(await cluster.world.complete(ballast.check(), 600_000), null);
+});
+
+test("an evenly filled brick that is taken for flash sheds nothing, though hosts write", async () => {
+  const deviceClasses: DeviceClass[] = ["hdd", "hdd", "hdd", "hdd"];
+  const cluster = await SimCluster.start({ bricks: 4, deviceClasses, capacityBytes: 48 * MiB });
+  await fill(cluster, 48 * MiB);
+  deviceClasses[0] = "ssd";
+  await cluster.reboot(1);
+  await cluster.poll(() => obeysReleases(cluster.state.bricks[1]));
+  const before = cluster.state.bricks[1]!.usedBytes;
+  for (let grain = 1024; cluster.state.bricks[1]!.usedBytes <= before; grain += 1) {
+    await cluster.disk.write(grain * grainBytes, 28 * KiB);
+    await cluster.run(50);
+  }
+  await cluster.run(10_000);
+  assert.equal(movedBytes(cluster), 0);
 });
 
 test("data that are wanted in both classes come to rest, and shared ones lie on flash", async () => {
