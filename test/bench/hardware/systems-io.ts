@@ -103,6 +103,13 @@ export async function startEnd(
   onCleanUp(() => clearInterval(dropping));
   const last = bricks.filter((number) => machineOf(number) === hardware.machines);
   let running = bricks;
+  // fio would wait for a dead brick until its timeout.
+  const watching = setInterval(() => {
+    const dead = running.find((number) => !cluster.isRunning(number));
+    if (dead === undefined) return;
+    throw new Error(`brick ${dead} has ended:\n${cluster.lines.slice(-40).join("\n")}`);
+  }, 1000);
+  onCleanUp(() => clearInterval(watching));
   return {
     clients: clients.map((machine, volume) => ({
       prefix: network.command(machine),
