@@ -1,6 +1,8 @@
 import { assert } from "../assert.ts";
 import { readUint64, writeUint64 } from "../memory/uint64.ts";
+import type { Calls } from "../rpc/calls.ts";
 import { message, rawBytes } from "../rpc/message.ts";
+import type { BrickNumber } from "../sizes.ts";
 import { chunkHasMessage, chunkTimeoutMs } from "./chunk-messages.ts";
 import { type OwnedKey, ownedKeyBytes, readOwnedKey, writeOwnedKey } from "./owner.ts";
 
@@ -62,6 +64,17 @@ export function encodeChunkRelease(releases: ChunkReleases): Buffer[] {
   const body = encodeList(releaseHeaderBytes, releases);
   body.writeBigInt64BE(BigInt(releases.historyBytes), writeUint64(body, releases.garbageBytes, 8));
   return [body];
+}
+
+/** Has a brick drop `chunks` that the map never named, and count bytes that only a sweep frees. */
+export function tellOfGarbage(
+  calls: Pick<Calls, "tell">,
+  brick: BrickNumber,
+  garbageBytes: number,
+  chunks: readonly OwnedKey[] = [],
+): void {
+  const body = encodeChunkRelease({ gcEpoch: 0, chunks, garbageBytes, historyBytes: 0 });
+  calls.tell(brick, chunkReleaseMessage, body);
 }
 
 function decodeChunkRelease(body: Buffer): ChunkReleases | null {

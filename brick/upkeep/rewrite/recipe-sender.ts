@@ -1,5 +1,5 @@
 import { type PutStatus, putStatus } from "../../chunk/chunk-messages.ts";
-import { chunkReleaseMessage, encodeChunkRelease } from "../../chunk/mark-messages.ts";
+import { tellOfGarbage } from "../../chunk/mark-messages.ts";
 import type { OwnedKey } from "../../chunk/owner.ts";
 import type { Clock } from "../../platform/platform.ts";
 import type { Calls } from "../../rpc/calls.ts";
@@ -44,8 +44,7 @@ export class RecipeSender {
 
   /** Has the brick drop `chunks`, and count `garbageBytes` that only a sweep can free. */
   release(brick: BrickNumber, chunks: readonly OwnedKey[], garbageBytes = 0): void {
-    const body = encodeChunkRelease({ gcEpoch: 0, chunks, garbageBytes, historyBytes: 0 });
-    this.#calls.tell(brick, chunkReleaseMessage, body);
+    tellOfGarbage(this.#calls, brick, garbageBytes, chunks);
   }
 
   #flush(): void {

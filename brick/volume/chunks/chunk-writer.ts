@@ -1,5 +1,5 @@
 import { type PutStatus, putStatus } from "../../chunk/chunk-messages.ts";
-import { chunkReleaseMessage, encodeChunkRelease } from "../../chunk/mark-messages.ts";
+import { tellOfGarbage } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { areTogether, inOtherDomains } from "../../cluster/placement/failure-domain.ts";
 import { areSiblings } from "../../cluster/placement/machines.ts";
@@ -298,14 +298,9 @@ export class ChunkWriter {
       if (!storing.ended) this.#handleStatus(put, status, reply);
       else if (status === putStatus.stored) garbageBytes += storing.lengthBytes;
     }
-    if (garbageBytes > 0) this.#reportGarbage(brick, garbageBytes);
+    // The map will not list these copies, so no release would ever reach them.
+    if (garbageBytes > 0) tellOfGarbage(this.#context.calls, brick, garbageBytes);
     this.#beginWaiting();
-  }
-
-  /** Reports copies that the map will not list, so that no release would ever reach them. */
-  #reportGarbage(brick: BrickNumber, garbageBytes: number): void {
-    const body = encodeChunkRelease({ gcEpoch: 0, chunks: [], garbageBytes, historyBytes: 0 });
-    this.#context.calls.tell(brick, chunkReleaseMessage, body);
   }
 
   #beginWaiting(): void {
@@ -348,7 +343,8 @@ export class ChunkWriter {
   #giveUp(storing: Storing): void {
     if (storing.ended) return;
     this.#end(storing);
-    for (const brick of storing.written) this.#reportGarbage(brick, storing.lengthBytes);
+    const { calls } = this.#context;
+    for (const brick of storing.written) tellOfGarbage(calls, brick, storing.lengthBytes);
   }
 
   #end(storing: Storing): void {
