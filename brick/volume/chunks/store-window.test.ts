@@ -47,9 +47,16 @@ test("volumes get equal shares of a full window, however much each has queued", 
   const { enter, store, countOf } = begin();
   enter(500, () => chunkOf(1));
   enter(20, () => chunkOf(2));
-  assert.deepEqual([countOf(1), countOf(2)], [8, 1], "a volume does not wait for others alone");
+  assert.deepEqual([countOf(1), countOf(2)], [8, 4]);
   store(12, 100);
   assert.deepEqual([countOf(1), countOf(2)], [4, 4]);
+});
+
+test("a volume whose chunks are stuck leaves another volume its share of the window", () => {
+  const { enter, countOf } = begin();
+  enter(500, () => chunkOf(1));
+  enter(500, () => chunkOf(2, grainBytes));
+  assert.equal(countOf(2), (4 * MiB) / grainBytes);
 });
 
 test("the chunks of a run enter the window together", () => {

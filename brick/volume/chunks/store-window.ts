@@ -124,8 +124,9 @@ export class StoreWindow<Chunk extends WindowChunk> {
 
   #hasRoom(state: ClusterState, share: Share<Chunk>, chunk: Chunk): boolean {
     if (this.#storingBytes > spaceBytesOf(state)) return false;
-    // A volume never waits for other volumes alone, whose chunks may be stuck at a frozen brick.
-    if (share.storingBytes === 0 || isSameRun(share, chunk)) return true;
+    // Other volumes' chunks may be stuck at a frozen brick, so each volume is sure of a part.
+    const assuredBytes = windowBytesMin / this.#shares.size;
+    if (share.storingBytes < assuredBytes || isSameRun(share, chunk)) return true;
     const timeBytes = Math.min(windowBytesMax, Math.max(windowBytesMin, this.#recentBytes));
     return this.#storingBytes < timeBytes;
   }
