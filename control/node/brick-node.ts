@@ -438,6 +438,7 @@ function startServices(
   });
   const repair = new CopyJob({
     ...deps,
+    isLost: (replica, key) => lossCheck.isLost(replica, key),
     isWrittenOff: (replica, key) => lossCheck.isWrittenOff(replica, key),
     copyBytesPerSecondMax: options.copyBytesPerSecondMax,
   });

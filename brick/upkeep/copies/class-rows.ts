@@ -11,13 +11,19 @@ import {
   isOfClass,
   mixOf,
 } from "../../cluster/placement/device-classes.ts";
+import type { Extent } from "../../map/table/grain.ts";
 import { debtOfRecord } from "../../map/table/grain-splice.ts";
-import { copyBytesOf, type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
+import {
+  copyBytesOf,
+  formKeyOf,
+  type HeldChunk,
+  partBytesOf,
+} from "../../map/table/stored-parts.ts";
 import { type BrickNumber, grainBytes } from "../../sizes.ts";
 import type { Relocation } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
 import type { Finding } from "./backlog.ts";
-import { planClassMoves } from "./class-plan.ts";
+import { type ClassChange, planClassMoves } from "./class-plan.ts";
 import type { CopyRow, RecordFacts } from "./copy-row.ts";
 
 /** The two kinds of class move (placement/class-moves.ts). */
@@ -56,7 +62,7 @@ export const classRow: CopyRow = {
       mayTake: (brick: BrickNumber) => classRankOf(state, deviceClass, brick) === classRank.suits,
     };
     return [...extentsByChunk(entry.value.extents)].flatMap<Finding>(([extent]) => {
-      const moves = classMove === undefined ? [] : planClassMoves(state, wanted, extent!, change);
+      const moves = classMove === undefined ? [] : movesOf(extent!, facts, change);
       const strayCount = straysOf(extent!, facts).length;
       const movedCount = extent!.dataFragments ? moves.length : copiesLeaving(extent!, moves);
       const leftCount = strayCount - movedCount;
@@ -71,6 +77,12 @@ export const classRow: CopyRow = {
   judgeNew: ({ branch }, chunk, facts) =>
     straysOf(chunk, facts).length > 0 ? [{ is: "elsewhere", subject: ownBranch(branch) }] : [],
 };
+
+/** A lost chunk cannot move, and would keep this move and all later ones from ending. */
+function movesOf(extent: Extent, facts: RecordFacts, change: ClassChange): Relocation[] {
+  const { state, wanted, replica, isLost } = facts;
+  return isLost(replica, formKeyOf(extent)) ? [] : planClassMoves(state, wanted, extent, change);
+}
 
 function copiesLeaving({ holders }: HeldChunk, [move]: readonly Relocation[]): number {
   return holders.length - (move?.kept ?? holders).length;
@@ -99,7 +111,8 @@ export const shedRow: CopyRow = {
   },
   // The move may have to wait for an earlier one to end, and the flash goes on filling meanwhile.
   refreshIn: (state) => `${sheddingBricks(state).map(({ usedBytes }) => usedBytes)}`,
-  plan(entry, { state, wanted }) {
+  plan(entry, facts) {
+    const { state, wanted } = facts;
     // Compaction will take these, and would have to seek for each piece on a spinning disk.
     if (entry.generation === 0 && debtOfRecord(entry.bytes).bytes > 0) return [];
     const prefersFlash = wanted.deviceClass === "ssd";
@@ -115,7 +128,7 @@ export const shedRow: CopyRow = {
     };
     return [...extentsByChunk(entry.value.extents)]
       .filter(([extent]) => !prefersFlash || copyBytesOf(extent!) < grainBytes)
-      .flatMap(([extent]) => planClassMoves(state, wanted, extent!, change))
+      .flatMap(([extent]) => movesOf(extent!, facts, change))
       .map((move) => dueFinding(0, move));
   },
 };

@@ -17,7 +17,7 @@ import type { CopyRow, JobFacts, RecordFacts } from "./copy-row.ts";
 import { type CopyCause, copyRows } from "./copy-rows.ts";
 import { CopyWalk } from "./copy-walk.ts";
 
-interface JobDeps extends ServiceDeps, Pick<RecordFacts, "isWrittenOff"> {
+interface JobDeps extends ServiceDeps, Pick<RecordFacts, "isLost" | "isWrittenOff"> {
   readonly map: MapService;
   readonly walk: MapWalk;
 }
@@ -178,7 +178,8 @@ export class CopyJob implements JobFacts {
     const [state, branches] = [this.#deps.state(), this.#branches];
     const wanted = redundancyOf(branches, state, record, 0);
     if (wanted === null || wanted.copies === 0) return null;
-    return { state, branches, replica, wanted, isWrittenOff: this.#deps.isWrittenOff };
+    const { isLost, isWrittenOff } = this.#deps;
+    return { state, branches, replica, wanted, isLost, isWrittenOff };
   }
 
   /**

@@ -46,6 +46,8 @@ export interface RecordFacts {
   readonly replica: Replica;
   /** What the record's readers want. Rows never see a record that nobody reads. */
   readonly wanted: RecordRedundancy;
+  /** Whether no brick has the chunk, as far as the loss check knows. */
+  isLost(replica: Replica, key: Buffer): boolean;
   /** Whether the chunk is lost and no volume or snapshot in that shard still references it. */
   isWrittenOff(replica: Replica, key: Buffer): boolean;
 }

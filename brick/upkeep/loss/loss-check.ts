@@ -138,6 +138,12 @@ export class LossCheck {
     return this.#suspicionsTold < this.#suspicions;
   }
 
+  /** Whether the last check has found that no brick has the chunk. */
+  isLost(replica: Replica, key: Buffer): boolean {
+    const lost = this.#walkOf(replica)?.found?.lostKeys;
+    return lost !== undefined && lost.size > 0 && lost.has(keyName(key));
+  }
+
   /** Whether the chunk is lost and nothing in the shard uses it, so that repair can skip it. */
   isWrittenOff(replica: Replica, key: Buffer): boolean {
     const unread = this.#walkOf(replica)?.found?.unreadKeys;

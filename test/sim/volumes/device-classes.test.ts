@@ -8,7 +8,8 @@ import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { Ballast, blockBytes } from "../engine/ballast.ts";
 import type { KnownDisk } from "../engine/known-disk.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
-import { extentsOf, isRepairIdle } from "../testing/replication.ts";
+import { rot } from "../testing/bit-flips.ts";
+import { copiesOf, extentsOf, isRepairIdle } from "../testing/replication.ts";
 
 /** Machines a, b and c have the flash bricks 1 to 3, and the spinning ones 4 to 6. */
 async function hybrid(options: SimClusterOptions = {}) {
@@ -110,6 +111,18 @@ test("a change of class moves copies and fragments, with progress, while a host 
   assert.ok(early.every(({ holders }) => holders.every((brick) => brick > 3)));
   assert.ok(isApart(cluster));
   await cluster.disk.verify();
+});
+
+test("a chunk that is lost keeps no move from ending", async () => {
+  const { cluster } = await hybrid();
+  await prefer(cluster, "hdd");
+  await cluster.disk.writeText(1, 1, "precious", grainBytes);
+  await cluster.disk.writeText(1, 2, "neighbour", grainBytes);
+  await rot(cluster, "precious", copiesOf(cluster, 1));
+  await prefer(cluster, "ssd");
+  const isOnFlash = ({ holders }: { holders: readonly number[] }) => holders.every((it) => it <= 3);
+  assert.deepEqual(extentsOf(cluster).map(isOnFlash), [false, true]);
+  assert.equal(await cluster.disk.readText(1, 1), "fault: lost");
 });
 
 test("writes that spill during a reboot stay, also if a class is guessed anew", async () => {
