@@ -22,6 +22,8 @@ const flashShareMin = 1 / 1024;
 const none: ReadonlySet<BrickNumber> = new Set();
 /** Cached by the state's immutable `bricks` table, because every shard's plan needs it. */
 const known = new WeakMap<ClusterState["bricks"], ReadonlySet<BrickNumber>>();
+/** Likewise, because a list of bricks asks for each of them. */
+const lastChoices = new WeakMap<ClusterState["bricks"], ReadonlySet<BrickNumber>>();
 
 /** The preferred bricks. There are none unless some brick is known to be on a spinning disk. */
 export function flashBricks(state: ClusterState): ReadonlySet<BrickNumber> {
@@ -72,11 +74,17 @@ export function primaryFor(
  */
 export function leavesHostsToFlash(state: ClusterState, brick: BrickNumber): boolean {
   if (!isBehindFlash(state, brick)) return false;
+  return lastChoices.getOrInsertComputed(state.bricks, () => findLastChoices(state)).has(brick);
+}
+
+function findLastChoices(state: ClusterState): ReadonlySet<BrickNumber> {
   const [, machineOf] = domainsOf(state).levels;
   const lasting = Object.values(state.bricks).filter(isLasting);
   const machines = new Set(lasting.map(({ number }) => machineOf(number)));
   const withFlash = new Set(flashBricks(state).values().map(machineOf));
-  return withFlash.has(machineOf(brick)) || 2 * withFlash.size >= machines.size;
+  const isEnough = 2 * withFlash.size >= machines.size;
+  const all = Object.values(state.bricks).map(({ number }) => number);
+  return new Set(all.filter((brick) => isEnough || withFlash.has(machineOf(brick))));
 }
 
 /** A full brick keeps its replicas, but gets no further one for being flash. */

@@ -7,6 +7,7 @@ import {
   type VolumeRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import { copiesLeft } from "../../../brick/cluster/losses.ts";
+import { leavesHostsToFlash } from "../../../brick/cluster/placement/flash.ts";
 import { machineName } from "../../../brick/cluster/placement/machines.ts";
 import { portalAddressOf } from "../../../brick/cluster/portal-address.ts";
 import { guestOf } from "../../../brick/cluster/records/guests.ts";
@@ -212,6 +213,7 @@ export function brickView(
     domain: brick.domain || undefined,
     witness: brick.witness === true,
     portalAddress: brick.witness ? undefined : portalAddressOf(brick, undefined),
+    ...(leavesHostsToFlash(control.state(), number) && { lastChoice: true }),
     apiAddress: brick.apiAddress,
     peerAddress: brick.peerAddress,
   };

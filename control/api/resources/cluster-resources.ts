@@ -151,12 +151,15 @@ const brickStatus = about(
   "failed: it counts as lost for good",
 );
 
+const lastChoice = about(z.literal(true).optional(), "hosts should rather log in at one on flash");
+
 /** What the users of a project learn of a brick. */
 export const portal = z.object({
   number: brickNumber,
   status: brickStatus,
   reachable: z.boolean(),
   portalAddress: about(z.string(), "where hosts log in"),
+  lastChoice,
   apiAddress: about(z.string(), "where it serves this API and the dashboard"),
 });
 
@@ -388,6 +391,7 @@ export const brick = z
     machine: about(z.string().optional(), "the machine that it runs on"),
     domain: about(z.string().optional(), "its failure domain, if that is not its machine: a rack"),
     portalAddress: about(z.string().optional(), "where hosts log in; a witness has no portal"),
+    lastChoice,
     apiAddress: about(z.string(), "where it serves this API and the dashboard"),
     peerAddress: about(z.string(), "where other bricks reach it"),
     problems,

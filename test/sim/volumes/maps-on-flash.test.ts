@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
+import { bestPortalOf } from "../../../control/dashboard/page/cluster/portals.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 
 const flash = [1, 3, 5];
@@ -44,6 +45,19 @@ test("small writes wait for no spinning disk, not even that of their gateway", a
     await cluster.disk.write(grain * grainBytes, 4 * KiB, { through: 2 });
     assert.ok(clock.nowMs - sinceMs < seekMs, `${clock.nowMs - sinceMs} ms`);
   }
+});
+
+test("the dashboard's attach page names a portal on flash, while one is up", async () => {
+  const deviceClasses = ["hdd", "hdd", "ssd"] as const;
+  const cluster = await SimCluster.start({ deviceClasses, machines: [..."abb"] });
+  const named = async () => {
+    const { bricks, ...overview } = await cluster.at(1).api("GET /v1/status");
+    const byNumber = Object.fromEntries(bricks.map((brick) => [brick.number, brick]));
+    return bestPortalOf({ overview, bricks: byNumber }).number;
+  };
+  assert.equal(await named(), 3);
+  await cluster.takeDown(3);
+  assert.equal(await named(), 1);
 });
 
 test("a flash brick's reboot copies no data, and its maps return to it and stay", async () => {

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
-import type { Live, Volume } from "../../../api/resources/cluster-resources.ts";
+import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
-import { portalsOf } from "../cluster/portals.ts";
+import { bestPortalOf } from "../cluster/portals.ts";
 import { type HostSystem, type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { useTitle } from "../frame/title.ts";
@@ -40,7 +40,7 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
   const hasOwnSecret = allowed?.volumes.some((grant) => grant.name === name && grant.ownSecret);
   const user = hasOwnSecret ? allowed!.name : allowed?.chapUser;
   const proof = newHost ?? (user === undefined ? undefined : { user, secret: hiddenSecret });
-  const brick = brickOf(live);
+  const brick = bestPortalOf(live);
   const attachment: Attachment = {
     volume: name,
     target: volume.target,
@@ -71,13 +71,6 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
       }
     </section>
   </div>`;
-}
-
-/** Every portal serves every volume, so any brick that is up will do. */
-function brickOf(live: Live) {
-  const bricks = portalsOf(live);
-  const up = bricks.find(({ reachable, status }) => reachable && status === "up");
-  return up ?? bricks[0]!;
 }
 
 function secretNotice({ access, name }: Volume, newHost: NewHost | undefined, hasProof: boolean) {
