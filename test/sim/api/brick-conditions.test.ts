@@ -1,19 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { TrafficMeter } from "../../../control/node/traffic.ts";
-import { brickMetrics } from "../../../tools/endisk/server/metrics/brick-metrics.ts";
-import { CommandCounters } from "../../../tools/endisk/server/metrics/command-counters.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { metricsAt } from "../testing/metrics.ts";
 import { eventTexts, statusAt, untilProblems } from "../testing/status.ts";
 
 /** What the API and the metrics show of sick disks, and of the volumes that bricks serve. */
-
-function metricsAt(cluster: SimCluster, brick: number) {
-  const node = cluster.nodes.get(brick)!;
-  const commands = new CommandCounters(node.store.stages);
-  const meter = new TrafficMeter();
-  return brickMetrics({ node, commands, meter, wire: () => null, latencies: new Map() }).values();
-}
 
 for (const [code, addedMs, isUp] of [
   ["disk_slow", 500, true],

@@ -7,6 +7,7 @@ import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, KiB } from "../../../brick/sizes.ts";
 import { KnownDisk } from "../engine/known-disk.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { metricsAt } from "../testing/metrics.ts";
 
 /** `compare` runs the same hosts twice: with rounds, and with one brick of an older build. */
 
@@ -98,6 +99,15 @@ async function compare(load: Load) {
 test("where flushes are slow, rounds speed up a deep queue of small writes", async () => {
   const { gain } = await compare({ depth: 16 });
   assert.ok(gain > 1.15, `${gain}`);
+});
+
+test("metrics show the flush time, and that writes go in rounds", async () => {
+  const { cluster, done } = await startHosts({ depth: 16 }, true);
+  await cluster.world.complete(done);
+  const metrics = metricsAt(cluster, 1);
+  const seconds = metrics.endisk_flush_seconds!;
+  assert.ok(seconds >= 0.002 && seconds < 0.004, `${seconds}`);
+  assert.ok(metrics.endisk_write_rounds_total! > 0);
 });
 
 test("rounds cost nothing with a busy gateway on each machine", async () => {
