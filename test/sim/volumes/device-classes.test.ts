@@ -9,6 +9,7 @@ import { Ballast, blockBytes } from "../engine/ballast.ts";
 import type { KnownDisk } from "../engine/known-disk.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import { rot } from "../testing/bit-flips.ts";
+import { metricsAt } from "../testing/metrics.ts";
 import { copiesOf, extentsOf, isRepairIdle } from "../testing/replication.ts";
 
 /** Machines a, b and c have the flash bricks 1 to 3, and the spinning ones 4 to 6. */
@@ -176,7 +177,8 @@ test("flash keeps its headroom from large writes, and sheds grains with one smal
   await cluster.world.complete(host(), 600_000);
   await cluster.run(5000);
   await movesEnded(cluster);
-  assert.ok(cluster.totals.bytes("reclassed") > 16 * MiB);
+  const moved = cluster.bricks.map((it) => metricsAt(cluster, it).endisk_class_moved_bytes_total!);
+  assert.ok(moved.reduce((sum, bytes) => sum + bytes) > 16 * MiB);
   assert.ok(small().some(({ holders }) => holders.every((brick) => brick > 3)));
   const lacking = flash().filter((brick) => lacksHeadroom(cluster.state, brick, 1 / 2));
   assert.deepEqual(lacking, []);

@@ -77,6 +77,7 @@ export function brickMetrics(parts: {
         endisk_repair_bytes_total: repair.counters.repairBytes,
         endisk_rebalance_bytes_total: repair.counters.rebalanceBytes,
         endisk_pin_bytes_total: repair.counters.pinBytes,
+        endisk_class_moved_bytes_total: repair.counters.classBytes,
         endisk_heal_bytes_total: heal.counters.healBytes,
         endisk_healed_chunks_total: heal.counters.healedChunks,
         endisk_settle_bytes_total: counters.settleBytes,
