@@ -60,7 +60,7 @@ export function decodeChunkMark(body: Buffer): ChunkMarks | null {
   return source === undefined || !list?.chunks.length ? null : { ...list, source };
 }
 
-export function encodeChunkRelease(releases: ChunkReleases): Buffer[] {
+function encodeChunkRelease(releases: ChunkReleases): Buffer[] {
   const body = encodeList(releaseHeaderBytes, releases);
   body.writeBigInt64BE(BigInt(releases.historyBytes), writeUint64(body, releases.garbageBytes, 8));
   return [body];

@@ -306,7 +306,7 @@ function withPreference(
 }
 
 /** Has the volume's existing copies move to its device class. */
-export function withClassMove(state: ClusterState, volume: VolumeRecord): VolumeRecord {
+function withClassMove(state: ClusterState, volume: VolumeRecord): VolumeRecord {
   if (volume.deviceClass === undefined || volume.isNew) return volume;
   return { ...volume, classMove: state.version };
 }
