@@ -70,12 +70,16 @@ for (const { role, brick } of roles) {
     const damages = sized({ gate: [row.damages[at % row.damages.length]!], release: row.damages });
     test(`${role}: ${row.file}, ${damages.join(", ")}: ${row.outcome}`, async () => {
       const cluster = await startForDamage();
+      let isRebuilding = false;
       for (const damage of damages) {
         await untilHealed(cluster);
         await carryOut(cluster, brick, row, damage);
+        // A disk that has reported its failure is rebuilt at once (docs/failures.md).
+        isRebuilding ||= cluster.state.bricks[brick].hasFailedDisk === true;
+        if (row.outcome === "stops") assert.equal(await tryBoot(cluster, brick), null);
         await untilHealed(cluster);
         await verifyEverywhere(cluster);
-        assert.equal(cluster.copiedBytes, 0, `${damage}: repair has copied chunks`);
+        assert.ok(isRebuilding || cluster.copiedBytes === 0, `${damage}: chunks were copied`);
         cluster.world.machine(brick).disk.fault = null;
         // The damage hits data that is on the disk already.
         await writePieces(cluster);
@@ -227,7 +231,6 @@ async function failing(
   await verifyEverywhere(cluster);
   disk.fault = null;
   disk.dials.kvErrorChance = disk.dials.kvReadErrorChance = 0;
-  if (hasStopped()) assert.equal(await tryBoot(cluster, brick), null);
 }
 
 /** Adds an entry to the Raft log. It is sent again and again, since the leader may be stopping. */

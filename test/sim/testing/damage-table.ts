@@ -31,7 +31,7 @@ export const outcomes = {
   waits:
     "the brick reports what is full and how much it needs, checks every 2 s, and starts once there is space",
   stops:
-    "the brick stops itself, never repeats the call, and is as a killed brick; a restart is whole",
+    "the brick stops itself, never repeats the call, and is rebuilt until it returns; a restart is whole",
   refuses:
     "the brick does not start and says why; its shards and chunks are as those of a lost brick",
 } as const;
