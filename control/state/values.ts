@@ -192,8 +192,10 @@ export const classNames = [...deviceClasses, "none"] as const;
 export const classSetting = z.preprocess(
   (given: string) => (typeof given === "string" ? given.toLowerCase() : given),
   z.enum(classNames, {
-    error: ({ input }) =>
-      `must be ssd (any flash), hdd or none; there is no class ${String(input).slice(0, 32)}`,
+    error: ({ input }) => {
+      const unknown = input === "" ? "" : `; there is no class ${String(input).slice(0, 32)}`;
+      return `must be ssd (any flash), hdd or none${unknown}`;
+    },
   }),
 );
 

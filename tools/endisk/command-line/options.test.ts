@@ -3,9 +3,10 @@ import { test } from "node:test";
 import * as fc from "fast-check";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import { addressText } from "../../../brick/rpc/address.ts";
-import { volumeName } from "../../../control/state/values.ts";
+import { classSetting, volumeName } from "../../../control/state/values.ts";
 import { encryptsTraffic } from "./brick-options.ts";
 import {
+  deviceClassSchema,
   endpointSchema,
   parseOption,
   rateSchema,
@@ -137,6 +138,14 @@ test("--volume is parsed as NAME:SIZE, and malformed values are refused", () => 
   assert.deepEqual(spec("disk0:1TiB"), { name: "disk0", sizeBytes: 2 ** 40 });
   for (const text of ["disk0", ":1TiB", "disk0:", "disk0:1.5", "Disk:1TiB"]) {
     assert.throws(() => spec(text), /--volume/, text);
+  }
+});
+
+test("bricks and volumes take a device class in any case, and refuse an empty one", () => {
+  for (const schema of [deviceClassSchema, classSetting]) {
+    const classOf = (text: string) => parseOption<string>("--device-class", text, schema);
+    assert.equal(classOf("SSD"), "ssd");
+    assert.throws(() => classOf(""), { message: /must be ssd \(any flash\), hdd or \w+$/ });
   }
 });
 

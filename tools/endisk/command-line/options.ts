@@ -262,10 +262,10 @@ export const tokenUsesSchema = wholeNumberSchema(1, joinTokenUsesMax);
 export const switchSchema = z
   .enum(["on", "off"], { error: "must be on or off" })
   .transform((value) => value === "on");
-export const deviceClassSchema = z.enum(
-  [...deviceClasses, "auto"],
-  "must be ssd (any flash), hdd or auto",
-);
+export const deviceClassSchema = z
+  .string()
+  .toLowerCase()
+  .pipe(z.enum([...deviceClasses, "auto"], "must be ssd (any flash), hdd or auto"));
 export const lunSchema = wholeNumberSchema(0, lunMax);
 
 /** Parses one option's value; `what` is the option as the user wrote it, such as "--size". */
