@@ -3,7 +3,12 @@ import type { ColdForm } from "./branches.ts";
 import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
 import type { Wanted } from "./placement/device-classes.ts";
 import { domainsOf, isLasting } from "./placement/failure-domain.ts";
-import { isOpenForUpkeep, lastingPlacement, stays } from "./placement/placement.ts";
+import {
+  fragmentPlacement,
+  isOpenForUpkeep,
+  lastingPlacement,
+  stays,
+} from "./placement/placement.ts";
 import { freeBytesOf } from "./space/brick-space.ts";
 
 /**
@@ -94,12 +99,30 @@ export function fragmentBricks(
   canTake = (brick: BrickNumber) => isOpenForUpkeep(brickOf(state, brick)!),
   near = holders,
 ): BrickNumber[] {
-  const width = widthOf(code);
-  const order = lastingPlacement(state, { copies: width, deviceClass: code.deviceClass }).orderNear(
-    key,
-    near,
-  );
-  const chosen = Array.from({ length: width }, (_, at) =>
+  const wanted = { copies: widthOf(code), deviceClass: code.deviceClass };
+  const order = fragmentPlacement(state, wanted).orderNear(key, near);
+  return bricksInOrder(state, code, order, holders, canTake);
+}
+
+/** The bricks on which rebalancing wants the fragments of a chunk that has these `holders`. */
+export function lastingFragmentBricks(
+  state: ClusterState,
+  code: Code,
+  key: Buffer,
+  holders: readonly BrickNumber[],
+): BrickNumber[] {
+  const order = lastingPlacement(state, widthOf(code)).orderNear(key, holders);
+  return bricksInOrder(state, code, order, [], () => true);
+}
+
+function bricksInOrder(
+  state: ClusterState,
+  code: Code,
+  order: readonly BrickNumber[],
+  holders: readonly BrickNumber[],
+  canTake: (brick: BrickNumber) => boolean,
+): BrickNumber[] {
+  const chosen = Array.from({ length: widthOf(code) }, (_, at) =>
     stays(state, holders[at] ?? 0) ? holders[at]! : 0,
   );
   const fits = (brick: BrickNumber) =>

@@ -372,9 +372,18 @@ export function emptiestOrder(
   return bypassedLast(state, byClassRank(state, wanted.deviceClass, near));
 }
 
-/** Where chunks belong in the long run. Within a class rank, only the capacities decide. */
-export function lastingPlacement(state: ClusterState, wanted: Wanted): Placement {
-  return cached(state, "lasting", wanted, () =>
+/**
+ * Where chunks belong in the long run. Only the capacities decide, so rebalancing never moves a
+ * copy back. Class ranks would not do: they change as the bricks fill.
+ */
+export function lastingPlacement(state: ClusterState, copies: number): Placement {
+  const rule = { eligible: isLasting, spaceOf: capacityBytes, rankOf: () => 0 };
+  return cached(state, "lasting", { copies }, () => placementOf(state, { copies }, rule));
+}
+
+/** Where new fragments go. Within a class rank, only the capacities decide. */
+export function fragmentPlacement(state: ClusterState, wanted: Wanted): Placement {
+  return cached(state, "fragments", wanted, () =>
     placementOf(state, wanted, { eligible: isLasting, spaceOf: capacityBytes }),
   );
 }

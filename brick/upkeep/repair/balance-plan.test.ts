@@ -42,7 +42,7 @@ function move(state: ClusterState, key: Buffer, holders: readonly BrickNumber[],
 /** Maps each chunk key to the bricks it would be placed on if only the first `bricks` existed. */
 function placed(state: ClusterState, bricks: number): Map<Buffer, BrickNumber[]> {
   const first = Object.entries(state.bricks).slice(0, bricks);
-  const before = lastingPlacement({ ...state, bricks: Object.fromEntries(first) }, { copies: 2 });
+  const before = lastingPlacement({ ...state, bricks: Object.fromEntries(first) }, 2);
   return new Map(keys.map((key) => [key, before.order(key).slice(0, 2)]));
 }
 
@@ -118,9 +118,20 @@ test("a move never reduces a chunk's failure domains, even to relieve the fulles
 test("the copy on the fullest brick moves first", () => {
   const state = stateOf({ usedBytes: GiB / 4 }, { usedBytes: (3 * GiB) / 4 }, {}, empty, empty);
   for (const key of keys) {
-    const ideal = lastingPlacement(state, { copies: 2 }).order(key).slice(0, 2);
+    const ideal = lastingPlacement(state, 2).order(key).slice(0, 2);
     const planned = move(state, key, [1, 2]);
     if (ideal.includes(1) || ideal.includes(2) || planned === null) continue;
     assert.deepEqual(planned.kept, [1]);
   }
+});
+
+test("a full brick gives only its share to one of another class, so nothing moves back", () => {
+  const full = { usedBytes: GiB, full: true };
+  const state = stateOf(
+    { ...full, domain: "a", deviceClass: "hdd" },
+    { ...empty, domain: "a", deviceClass: "ssd" },
+    { ...full, domain: "b", deviceClass: "ssd" },
+  );
+  const moves = keys.filter((key) => move(state, key, [1, 3]) !== null).length;
+  assert.ok(moves > 0.4 * keys.length && moves < 0.6 * keys.length, `${moves} moves`);
 });

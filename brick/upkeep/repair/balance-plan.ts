@@ -41,7 +41,7 @@ export function planMove(
   const { key, owner, holders } = extent;
   const { copies, pins } = wanted;
   if (holders.length < copies || !areAllUp(state, extent)) return null;
-  const order = lastingPlacement(state, wanted).orderNear(key, holders);
+  const order = lastingPlacement(state, copies).orderNear(key, holders);
   const ideal = compare(state, wanted, [], order).missing;
   const misplaced = holders.filter((holder) => !ideal.includes(holder) && !pins.includes(holder));
   // The fullest brick gives its copy away first.

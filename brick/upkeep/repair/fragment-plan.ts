@@ -5,7 +5,13 @@ import { isGone } from "../../cluster/losses.ts";
 import { classRankOf, type Wanted } from "../../cluster/placement/device-classes.ts";
 import { domainsOf } from "../../cluster/placement/failure-domain.ts";
 import { isOpenForUpkeep, stays, takesNew } from "../../cluster/placement/placement.ts";
-import { type Code, fragmentBricks, mayTakeFragment, widthOf } from "../../cluster/volume-codes.ts";
+import {
+  type Code,
+  fragmentBricks,
+  lastingFragmentBricks,
+  mayTakeFragment,
+  widthOf,
+} from "../../cluster/volume-codes.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -78,7 +84,7 @@ export function planFragmentMoves(
   const code = { copies, deviceClass, dataFragments: extent.dataFragments };
   const holders = [...extent.holders];
   if (holders.length !== widthOf(code)) return [];
-  const ideal = fragmentBricks(state, code, extent.key, [], () => true, holders);
+  const ideal = lastingFragmentBricks(state, code, extent.key, holders);
   const [, machineOf] = domainsOf(state).levels;
   const rankOf = (brick: BrickNumber) => classRankOf(state, deviceClass, brick);
   return ideal.filter(isRebalancing).flatMap((target) => {

@@ -56,7 +56,7 @@ export function placeStripes(trace: Trace, seed: number): Stripes {
   }
   const width = code.data + code.parity;
   const members = new Uint16Array(files.length * width);
-  const placement = lastingPlacement(clusterOf(wideNodes(trace)), { copies: width });
+  const placement = lastingPlacement(clusterOf(wideNodes(trace)), width);
   for (const stripe of files.keys()) {
     const order = placement.firstOfOrder(keyOf(seed, stripe), width);
     members.set(
