@@ -126,7 +126,8 @@ test("the copy on the fullest brick moves first", () => {
 });
 
 test("a full brick gives only its share to one of another class, so nothing moves back", () => {
-  const full = { usedBytes: GiB, full: true };
+  const pressure = { reserveBytes: 0, storedBytes: GiB, deadBytes: 0 };
+  const full = { usedBytes: GiB, full: true, pressure };
   const state = stateOf(
     { ...full, domain: "a", deviceClass: "hdd" },
     { ...empty, domain: "a", deviceClass: "ssd" },
