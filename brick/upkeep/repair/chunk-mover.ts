@@ -3,6 +3,7 @@ import { chunkMarkMessage } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { hintsMax } from "../../map/messages/entry-tail.ts";
 import { isReleased } from "../../map/replica/grain-records.ts";
+import { latestHolders } from "../../map/replica/new-hints.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -112,7 +113,7 @@ export class ChunkMover {
     const has = await askBricks(
       tried,
       ({ to }) => to.kept,
-      (brick, some) => this.#protect(brick, some, gcEpoch),
+      (brick, some) => this.#protect(replica, brick, some, gcEpoch),
     );
     const found = tried.flatMap(
       (move) => foundOf(move, targetsWith(move, "copied", "present"), has.get(move)!) ?? [],
@@ -134,7 +135,7 @@ export class ChunkMover {
     const atSources = await askBricks(
       found.flatMap(({ move, isComplete }) => (isComplete ? [] : move)),
       ({ to }) => to.sources,
-      (brick, some) => this.#protect(brick, some, gcEpoch),
+      (brick, some) => this.#protect(replica, brick, some, gcEpoch),
     );
     const known = found.filter(
       ({ move }) => ![...(atSources.get(move)?.values() ?? [])].includes(null),
@@ -163,14 +164,19 @@ export class ChunkMover {
 
   /**
    * Has the brick protect the chunks from GC as of `gcEpoch`, and says which it has. A brick that
-   * is down counts as having them. The answers are null if a reachable brick did not reply.
+   * is down counts as having those for which the map still lists it. The answers are null if a
+   * reachable brick did not reply.
    */
   async #protect(
+    replica: Replica,
     brick: BrickNumber,
     moves: readonly Move[],
     gcEpoch: number,
   ): Promise<(boolean | null)[]> {
-    if (!isReachable(brickOf(this.#deps.state(), brick))) return moves.map(() => true);
+    if (!isReachable(brickOf(this.#deps.state(), brick))) {
+      const listed = latestHolders(replica);
+      return moves.map(({ entry, to }) => listed(entry, to)?.includes(brick) ?? true);
+    }
     const marks = { gcEpoch, source: "other", chunks: moves.map(({ to }) => to) } as const;
     const has = await this.#deps.calls.request(brick, chunkMarkMessage, marks);
     return moves.map((_, at) => has?.[at] ?? null);
