@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { noOwner } from "../../chunk/owner.ts";
+import type { SpacePressure } from "../../cluster/brick-reports.ts";
 import type { BrickRecord, ClusterState } from "../../cluster/cluster-state.ts";
 import { domainCount } from "../../cluster/placement/failure-domain.ts";
 import { rebalancingBricks } from "../../cluster/placement/fair-share.ts";
@@ -126,7 +127,7 @@ test("the copy on the fullest brick moves first", () => {
 });
 
 test("a full brick gives only its share to one of another class, so nothing moves back", () => {
-  const pressure = { reserveBytes: 0, storedBytes: GiB, deadBytes: 0 };
+  const pressure = { reserveBytes: 0, storedBytes: GiB, deadBytes: 0 } as SpacePressure;
   const full = { usedBytes: GiB, full: true, pressure };
   const state = stateOf(
     { ...full, domain: "a", deviceClass: "hdd" },

@@ -75,7 +75,7 @@ for (const { role, brick } of roles) {
         await untilHealed(cluster);
         await carryOut(cluster, brick, row, damage);
         // A disk that has reported its failure is rebuilt at once (docs/failures.md).
-        isRebuilding ||= cluster.state.bricks[brick].hasFailedDisk === true;
+        isRebuilding ||= cluster.state.bricks[brick]!.hasFailedDisk === true;
         if (row.outcome === "stops") assert.equal(await tryBoot(cluster, brick), null);
         await untilHealed(cluster);
         await verifyEverywhere(cluster);
