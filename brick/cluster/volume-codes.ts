@@ -1,7 +1,7 @@
 import type { BrickNumber } from "../sizes.ts";
 import type { ColdForm } from "./branches.ts";
 import { brickOf, type ClusterState, keptVolumes, type VolumeRecord } from "./cluster-state.ts";
-import type { Wanted } from "./placement/device-classes.ts";
+import { isOfClass, type Wanted } from "./placement/device-classes.ts";
 import { domainsOf, isLasting } from "./placement/failure-domain.ts";
 import {
   fragmentPlacement,
@@ -9,7 +9,7 @@ import {
   lastingPlacement,
   stays,
 } from "./placement/placement.ts";
-import { freeBytesOf } from "./space/brick-space.ts";
+import { freeBytesOf, isAnyBrickTight } from "./space/brick-space.ts";
 
 /**
  * An erasure code k+m cuts each cold chunk into k data and m parity fragments, of which any k give
@@ -147,14 +147,23 @@ export function isOpenForCoding(state: ClusterState, number: BrickNumber): boole
   return isOpenForUpkeep(brick) && freeBytesOf(brick) >= codingFreeShareMin * brick.capacityBytes;
 }
 
-/** Whether enough bricks, in enough failure domains, can take cold data in this code now. */
+/**
+ * Whether enough bricks, in enough failure domains, can take cold data in this code now. Fragments
+ * stay where they are made. So unless space is tight, coding waits for a brick of their device
+ * class that is down or bypassed, rather than use the other class.
+ */
 export function canCodeNow(
   state: ClusterState,
-  code: Code,
+  code: Code & Wanted,
   mayTake = (_brick: BrickNumber) => true,
 ): boolean {
   const isOpen = (brick: BrickNumber) => isOpenForCoding(state, brick) && mayTake(brick);
-  return !fragmentBricks(state, code, anyKey, [], isOpen).includes(0);
+  const now = fragmentBricks(state, code, anyKey, [], isOpen);
+  if (now.includes(0)) return false;
+  const strayCountOf = (bricks: BrickNumber[]) =>
+    bricks.filter((brick) => !isOfClass(brickOf(state, brick), code.deviceClass)).length;
+  if (strayCountOf(now) === 0 || isAnyBrickTight(state)) return true;
+  return strayCountOf(now) <= strayCountOf(fragmentBricks(state, code, anyKey, [], () => true));
 }
 
 /** Returns why the cluster's bricks and failure domains cannot carry the code, or null. */
