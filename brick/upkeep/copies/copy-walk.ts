@@ -39,6 +39,7 @@ export class CopyWalk extends CycleWalk {
   #hasMovedAll = false;
   #view: number | undefined;
   #changeCount = 0;
+  #changeCountAtBegin = 0;
   #backoffMs = 0;
   /** When the last scan is to be repeated if anything has changed. */
   #rescanMs = Number.POSITIVE_INFINITY;
@@ -68,6 +69,7 @@ export class CopyWalk extends CycleWalk {
     this.#rescanMs = this.#livingMin = Number.POSITIVE_INFINITY;
     this.#found = new Backlog();
     this.#begunMs = nowMs;
+    this.#changeCountAtBegin = this.#changeCount;
   }
 
   /** Takes a finding of the running pass. True if its move is to be made now. */
@@ -152,6 +154,8 @@ export class CopyWalk extends CycleWalk {
     else this.#rescanMs = Math.min(this.#rescanMs, nowMs + this.#stuckScanMs);
     // Waiting shards come last, and take turns. Their scans could keep all moves from running.
     if (found.has("stuck") || (this.isClean && isDeferred)) this.rank = cleanRank + nowMs;
+    // Only a change can alter what is merely counted (`noteChanges`).
+    if (this.isClean && !isDeferred && this.#changeCount === this.#changeCountAtBegin) return false;
     this.repeatBy(Math.max(this.#rescanMs, nowMs + this.#backoffMs));
     this.#backoffMs = Math.min(stuckScanMsMax, 2 * (this.#backoffMs || stuckScanMs));
     return false;
