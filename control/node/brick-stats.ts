@@ -109,6 +109,8 @@ const statsSchema = z.object({
       bytesPerSecond: count,
     })
     .optional(),
+  /** Present while flash sheds data to spinning disks. */
+  shedBytesPerSecond: count.optional(),
   /** Corrupt chunks found since the brick started, and damaged ranges found in log replay. */
   corruptChunks: count,
   damagedRanges: count,

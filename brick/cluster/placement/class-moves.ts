@@ -1,5 +1,6 @@
+import type { DeviceClass } from "../brick-reports.ts";
 import { type BrickRecord, type ClusterState, isReachable, keptVolumes } from "../cluster-state.ts";
-import { slackShareOf } from "../space/brick-space.ts";
+import { mayTake, slackShareOf } from "../space/brick-space.ts";
 import { headroomShareOf, mixOf } from "./device-classes.ts";
 import { awayBricks } from "./fair-share.ts";
 
@@ -13,17 +14,42 @@ import { awayBricks } from "./fair-share.ts";
  * done, and the leader ends those that all have done.
  */
 
-/** The parts of its headroom below which flash begins to shed, and sheds data that prefer flash. */
-export const headroomLeft = { toBegin: 3 / 4, forPreferring: 1 / 4 } as const;
+/** Flash begins to shed below this part of what it then wins back, so that moves are rare. */
+const beginPart = 3 / 4;
+
+/**
+ * The part of its headroom for which flash sheds data with this preference. Data that nobody wants
+ * on spinning disks leave only flash that is short of space. So an upgrade moves none for headroom.
+ */
+export function shedPartOf(deviceClass: DeviceClass | undefined): number {
+  return deviceClass === "hdd" ? 1 : 1 / 3;
+}
+
+/** The largest `shedPartOf` that any volume has. */
+export function shedPartIn(state: ClusterState): number {
+  return shedPartOf(keptVolumes(state).find((it) => it.deviceClass === "hdd")?.deviceClass);
+}
+
+export function mustShed(state: ClusterState, brick: BrickRecord): boolean {
+  if (!lacksHeadroom(state, brick)) return false;
+  // A small brick is short of space, and turns small writes away, before it reaches `beginPart`.
+  const part = mayTake(brick, "inline") ? beginPart : 1;
+  return lacksHeadroom(state, brick, part * shedPartIn(state));
+}
 
 /**
  * Whether the brick is flash that has less than this part of its headroom left. It needs no more
  * than the spinning disks have free. So evenly filled bricks shed nothing when one is taken for
- * flash, or after an upgrade.
+ * flash.
  */
 export function lacksHeadroom(state: ClusterState, brick: BrickRecord, part = 1): boolean {
-  const share = Math.min(headroomShareOf(state, brick), mixOf(state).spinningSlackShare);
+  const share = wantedShareOf(state, brick);
   return share > 0 && slackShareOf(brick) < part * share;
+}
+
+/** The share of the brick's capacity that `lacksHeadroom` takes for the whole headroom. */
+export function wantedShareOf(state: ClusterState, brick: BrickRecord): number {
+  return Math.min(headroomShareOf(state, brick), mixOf(state).spinningSlackShare);
 }
 
 /** The moves in progress, of volumes and of bricks. */
@@ -32,7 +58,7 @@ export function classMovesIn(state: ClusterState): number[] {
   return all.flatMap(({ classMove }) => classMove ?? []);
 }
 
-/** The bricks that are down, drained or rebuilt. A pass leaves their chunks, so moves wait. */
+/** The bricks that are down, drained or rebuilt. A pass leaves their chunks for later. */
 export function unsettledBricks(state: ClusterState): number[] {
   const moving = Object.values(state.bricks).flatMap((it) => (it.moving ? it.number : []));
   return [...new Set([...awayBricks(state), ...moving])];
@@ -43,7 +69,6 @@ export function classMovesDone(state: ClusterState): number | null {
   const moves = classMovesIn(state);
   if (moves.length === 0) return null;
   if (!mixOf(state).isMixed) return Math.max(...moves);
-  if (unsettledBricks(state).length > 0) return null;
   const reports = Object.values(state.bricks)
     .filter(isReachable)
     .flatMap(({ health }) => health.classMoved ?? []);

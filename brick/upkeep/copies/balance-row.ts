@@ -38,9 +38,10 @@ export const balanceRow: CopyRow = {
     const isAwaited = Object.values(state.bricks).some((it) => it.full || !mayTake(it, "repair"));
     return job.pendingShards().length === 0 || (isAwaited && !job.isRepairing);
   },
-  plan(entry, { state, wanted }) {
+  plan(entry, { state, wanted, isLost }) {
     const findings: Finding[] = [];
     for (const [extent] of extentsByChunk(entry.value.extents)) {
+      if (isLost(extent!)) continue;
       // A chunk moves with the copies that it has, because its raise may be waiting for this space.
       const kept = { ...wanted, copies: copiesFor(wanted, extent!).copiesMade };
       for (const move of planMoves(state, kept, extent!)) {

@@ -1,10 +1,6 @@
 import { ownBranch } from "../../cluster/branch-numbers.ts";
 import { brickOf, type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
-import {
-  headroomLeft,
-  lacksHeadroom,
-  unsettledBricks,
-} from "../../cluster/placement/class-moves.ts";
+import { lacksHeadroom, shedPartOf, unsettledBricks } from "../../cluster/placement/class-moves.ts";
 import {
   classRank,
   classRankOf,
@@ -13,12 +9,7 @@ import {
 } from "../../cluster/placement/device-classes.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { debtOfRecord } from "../../map/table/grain-splice.ts";
-import {
-  copyBytesOf,
-  formKeyOf,
-  type HeldChunk,
-  partBytesOf,
-} from "../../map/table/stored-parts.ts";
+import { copyBytesOf, type HeldChunk, partBytesOf } from "../../map/table/stored-parts.ts";
 import { type BrickNumber, grainBytes } from "../../sizes.ts";
 import type { Relocation } from "../repair/chunk-mover.ts";
 import { extentsByChunk } from "../repair/repair-plan.ts";
@@ -78,10 +69,8 @@ export const classRow: CopyRow = {
     straysOf(chunk, facts).length > 0 ? [{ is: "elsewhere", subject: ownBranch(branch) }] : [],
 };
 
-/** A lost chunk cannot move, and would keep this move and all later ones from ending. */
 function movesOf(extent: Extent, facts: RecordFacts, change: ClassChange): Relocation[] {
-  const { state, wanted, replica, isLost } = facts;
-  return isLost(replica, formKeyOf(extent)) ? [] : planClassMoves(state, wanted, extent, change);
+  return facts.isLost(extent) ? [] : planClassMoves(facts.state, facts.wanted, extent, change);
 }
 
 function copiesLeaving({ holders }: HeldChunk, [move]: readonly Relocation[]): number {
@@ -106,8 +95,7 @@ export const shedRow: CopyRow = {
   mayAct,
   goalsIn(state) {
     const moves = sheddingBricks(state).map(({ classMove }) => classMove);
-    const goal = moves.length === 0 ? null : `${moves} without ${unsettledBricks(state)}`;
-    return () => goal;
+    return () => moves.join() || null;
   },
   // The move may have to wait for an earlier one to end, and the flash goes on filling meanwhile.
   refreshIn: (state) => `${sheddingBricks(state).map(({ usedBytes }) => usedBytes)}`,
@@ -116,7 +104,7 @@ export const shedRow: CopyRow = {
     // Compaction will take these, and would have to seek for each piece on a spinning disk.
     if (entry.generation === 0 && debtOfRecord(entry.bytes).bytes > 0) return [];
     const prefersFlash = wanted.deviceClass === "ssd";
-    const part = prefersFlash ? headroomLeft.forPreferring : 1;
+    const part = shedPartOf(wanted.deviceClass);
     const change = {
       mustLeave: (number: BrickNumber) => {
         const brick = brickOf(state, number);

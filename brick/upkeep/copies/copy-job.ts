@@ -5,6 +5,8 @@ import type { MapService } from "../../map/map-service.ts";
 import type { Entry } from "../../map/messages/entry.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { isLeadConfirmed } from "../../map/replica/upkeep-changes.ts";
+import type { Extent } from "../../map/table/grain.ts";
+import { formKeyOf } from "../../map/table/stored-parts.ts";
 import { Throughput } from "../../metrics/throughput.ts";
 import { ownShareUrgency } from "../../platform/time-share.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -17,9 +19,10 @@ import type { CopyRow, JobFacts, RecordFacts } from "./copy-row.ts";
 import { type CopyCause, copyRows } from "./copy-rows.ts";
 import { CopyWalk } from "./copy-walk.ts";
 
-interface JobDeps extends ServiceDeps, Pick<RecordFacts, "isLost" | "isWrittenOff"> {
+interface JobDeps extends ServiceDeps, Pick<RecordFacts, "isWrittenOff"> {
   readonly map: MapService;
   readonly walk: MapWalk;
+  isLost(replica: Replica, key: Buffer): boolean;
 }
 
 /** A row at work on this brick. */
@@ -178,7 +181,8 @@ export class CopyJob implements JobFacts {
     const [state, branches] = [this.#deps.state(), this.#branches];
     const wanted = redundancyOf(branches, state, record, 0);
     if (wanted === null || wanted.copies === 0) return null;
-    const { isLost, isWrittenOff } = this.#deps;
+    const { isWrittenOff } = this.#deps;
+    const isLost = (extent: Extent) => this.#deps.isLost(replica, formKeyOf(extent));
     return { state, branches, replica, wanted, isLost, isWrittenOff };
   }
 

@@ -1,5 +1,6 @@
+import { branchesReadBy } from "../../cluster/branches.ts";
 import { type BrickHealth, deferredBranchesMax } from "../../cluster/brick-reports.ts";
-import { type ClusterState, keptVolumes } from "../../cluster/cluster-state.ts";
+import { type ClusterState, keptVolumes, type VolumeRecord } from "../../cluster/cluster-state.ts";
 import { classMovesIn, unsettledBricks } from "../../cluster/placement/class-moves.ts";
 import { balanceGoal } from "../../cluster/placement/fair-share.ts";
 import { volumesWithPin } from "../../cluster/placement/pins.ts";
@@ -44,6 +45,7 @@ export function copyStats(job: CopyJob, state: ClusterState) {
     pins: pinStats(job, state),
     pinBytesPerSecond: job.bytesPerSecond("pin"),
     ...classStats(job),
+    ...(job.walksOf("shed").length > 0 && { shedBytesPerSecond: job.bytesPerSecond("shed") }),
     singleHolders: repair.subjects("single").map(Number),
     thinHolders: repair.subjects("thin").map((set): number[] => JSON.parse(`[${set}]`)),
   };
@@ -95,9 +97,15 @@ function classStats(job: CopyJob) {
 
 function classHealth(job: CopyJob, state: ClusterState): Pick<BrickHealth, "classMoved"> {
   const moves = classMovesIn(state);
-  if (moves.length === 0 || unsettledBricks(state).length > 0) return {};
+  if (moves.length === 0) return {};
   const open = new Set(job.shardsShortOf("class", "isPassed"));
-  const volumes = keptVolumes(state).filter(({ shards }) => shards.some((it) => open.has(it)));
+  // A brick that is away may be the source or the target of a copy that has not moved.
+  const left =
+    unsettledBricks(state).length > 0 ? backlogOf(job, "class").subjects("elsewhere") : [];
+  const isOpen = (volume: VolumeRecord) =>
+    volume.shards.some((shard) => open.has(shard)) ||
+    [...branchesReadBy(state, volume)].some((branch) => left.includes(branch));
+  const volumes = keptVolumes(state).filter((it) => it.classMove !== undefined && isOpen(it));
   // One pass is not enough for flash, which hosts may have filled again meanwhile.
   const bricks = job.shardsShortOf("shed", "isClean").length > 0 ? Object.values(state.bricks) : [];
   const before = [...volumes, ...bricks].flatMap(({ classMove }) =>

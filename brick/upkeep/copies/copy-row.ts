@@ -3,6 +3,7 @@ import type { ClusterState } from "../../cluster/cluster-state.ts";
 import type { MapRecord, RecordRedundancy } from "../../cluster/placement/redundancy.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import type { Extent } from "../../map/table/grain.ts";
 import type { HeldChunk } from "../../map/table/stored-parts.ts";
 import type { CopyUrgency } from "../repair/copy-messages.ts";
 import type { Finding } from "./backlog.ts";
@@ -46,8 +47,8 @@ export interface RecordFacts {
   readonly replica: Replica;
   /** What the record's readers want. Rows never see a record that nobody reads. */
   readonly wanted: RecordRedundancy;
-  /** Whether no brick has the chunk, as far as the loss check knows. */
-  isLost(replica: Replica, key: Buffer): boolean;
+  /** Whether the loss check has found no copy. A move would fail, and be retried for ever. */
+  isLost(extent: Extent): boolean;
   /** Whether the chunk is lost and no volume or snapshot in that shard still references it. */
   isWrittenOff(replica: Replica, key: Buffer): boolean;
 }

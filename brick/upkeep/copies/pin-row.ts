@@ -45,13 +45,14 @@ function isAt({ dataFragments, holders }: HeldChunk, brick: BrickNumber): boolea
 function planChunk(
   extents: readonly Extent[],
   pins: ReturnType<typeof pinsOfRecord>,
-  { state }: RecordFacts,
+  { state, isLost }: RecordFacts,
 ): Finding[] {
   const { key, owner, dataFragments } = extents[0]!;
   const bytes = copyBytesOf(extents[0]!);
   const found = pins.map(({ uuid: subject, brick }) => {
     if (extents.every((it) => isAt(it, brick))) return { is: "done", subject, brick } as const;
-    if (!mayPinCatchUp(state, brick)) return { is: "stuck", subject, brick } as const;
+    const isStuck = !mayPinCatchUp(state, brick) || isLost(extents[0]!);
+    if (isStuck) return { is: "stuck", subject, brick } as const;
     // A rewrite turns fragments into copies, one of them on the pinned brick.
     return { is: dataFragments === undefined ? "due" : "waiting", subject, brick } as const;
   });

@@ -552,7 +552,7 @@ function brickSpace(state: ClusterState, command: CommandOf<"brickSpace">): Appl
     (threshold) => percent >= (threshold <= before ? threshold - spaceHysteresis : threshold),
   );
   const warned = { ...noted, ...(warnedPercent !== undefined && { warnedPercent }) };
-  return done(withBrick(state, withShedding(state, brick, warned)));
+  return done(withShedding(withBrick(state, warned), brick));
 }
 
 export function setVoter(state: ClusterState, command: CommandOf<"setVoter">): Applied {

@@ -6,7 +6,7 @@ import {
   volumesIn,
 } from "../../../brick/cluster/cluster-state.ts";
 import { isInWritePath } from "../../../brick/cluster/placement/bypass.ts";
-import { headroomLeft, lacksHeadroom } from "../../../brick/cluster/placement/class-moves.ts";
+import { mustShed } from "../../../brick/cluster/placement/class-moves.ts";
 import { domainCount, domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import {
   isAllMoved,
@@ -38,22 +38,24 @@ export function withGrowth(state: ClusterState, brick: BrickRecord): BrickRecord
 }
 
 /**
- * Begins a class move if the `reported` space shows that new data take a flash brick's headroom.
- * A brick that has just started looks fuller than it is, and so begins none.
+ * Begins class moves if a brick's report shows new data, and flash lacks headroom. `before` is the
+ * brick's last record. A brick that has just started looks fuller than it is, and so begins none.
  */
-export function withShedding(
-  state: ClusterState,
-  before: BrickRecord,
-  reported: BrickRecord,
-): BrickRecord {
+export function withShedding(state: ClusterState, before: BrickRecord): ClusterState {
+  const reported = brickOf(state, before.number)!;
   const isFilling =
     [before, reported].every(obeysReleases) &&
     reported.usedBytes > before.usedBytes &&
     garbageOf(reported).storedBytes > garbageOf(before).storedBytes;
-  const isDue = isFilling && lacksHeadroom(state, reported, headroomLeft.toBegin);
-  return isDue && hasFeature(state, "deviceClasses")
-    ? { classMove: state.version, ...reported }
-    : reported;
+  if (!isFilling || !hasFeature(state, "deviceClasses")) return state;
+  const bricks = { ...state.bricks };
+  for (const brick of Object.values(bricks)) {
+    // Flash that turns small writes away grows no more, so only other bricks show that they come.
+    const isPressed = brick === reported || (obeysReleases(brick) && !mayTake(brick, "inline"));
+    if (isPressed && mustShed(state, brick))
+      bricks[brick.number] = { classMove: state.version, ...brick };
+  }
+  return { ...state, bricks };
 }
 
 /** If a pinned copy that ends has left its brick nearly full, emptier bricks take data from it. */

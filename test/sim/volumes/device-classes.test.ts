@@ -5,6 +5,7 @@ import { classMovesIn, lacksHeadroom } from "../../../brick/cluster/placement/cl
 import { obeysReleases } from "../../../brick/cluster/space/brick-space.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
+import type { CopyCause } from "../../../brick/upkeep/copies/copy-rows.ts";
 import { Ballast, blockBytes } from "../engine/ballast.ts";
 import type { KnownDisk } from "../engine/known-disk.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
@@ -64,6 +65,31 @@ async function fill(cluster: SimCluster, bytes: number): Promise<Ballast> {
   return ballast;
 }
 
+/** Each write makes a grain with one small chunk. */
+async function writeSmall(cluster: SimCluster, ballast: Ballast, first: number, count: number) {
+  const host = async () => {
+    for (let grain = first; grain < first + count; grain += 1) {
+      const write = () => ballast.write({ first: grain * 16, count: 7 });
+      assert.equal(await ballast.insist(write), "good");
+      await new Promise<void>((resolve) => void cluster.world.after(20, resolve));
+    }
+  };
+  await cluster.world.complete(host(), 600_000);
+}
+
+function flashOf({ state }: SimCluster) {
+  return [1, 2, 3].map((brick) => state.bricks[brick]!);
+}
+
+function passesOf(cluster: SimCluster, cause: CopyCause): number {
+  const walks = [...cluster.nodes.values()].flatMap(({ repair }) => repair.walksOf(cause));
+  return walks.reduce((sum, { walk }) => sum + walk.passCount, 0);
+}
+
+async function jobOf(cluster: SimCluster, what: RegExp) {
+  return (await cluster.api("GET /v1/status")).jobs.find((job) => what.test(job.what));
+}
+
 test("large writes, compaction, coding and a drain all follow the volume's class", async () => {
   const { cluster } = await hybrid({ rewriteOptions: { compactAfterMs: 300 } });
   const cold: KnownDisk = await cluster.volume("cold", { deviceClass: "HDD" });
@@ -114,6 +140,20 @@ test("a change of class moves copies and fragments, with progress, while a host 
   await cluster.disk.verify();
 });
 
+test("coding waits for a brick of the volume's class, and puts no fragment on the other", async () => {
+  const { cluster } = await hybrid();
+  await prefer(cluster, "hdd");
+  await cluster.disk.fill(16);
+  await cluster.takeDown(5);
+  await cluster.api("POST /v1/volumes/{name}/set", { name: volumeName, code: "2+1", now: true });
+  await cluster.run(15_000);
+  assert.equal(classesOf(cluster), "hdd");
+  assert.match((await jobOf(cluster, /converting/))!.waitsFor!, /brick 5 is down/);
+  await cluster.bringBack(5);
+  await cluster.poll(() => holdersOf(cluster).length === 3 * 16, 120_000);
+  assert.equal(classesOf(cluster), "hdd");
+});
+
 test("a chunk that is lost keeps no move from ending", async () => {
   const { cluster } = await hybrid();
   await prefer(cluster, "hdd");
@@ -124,6 +164,79 @@ test("a chunk that is lost keeps no move from ending", async () => {
   const isOnFlash = ({ holders }: { holders: readonly number[] }) => holders.every((it) => it <= 3);
   assert.deepEqual(extentsOf(cluster).map(isOnFlash), [false, true]);
   assert.equal(await cluster.disk.readText(1, 1), "fault: lost");
+});
+
+test("a chunk that is lost keeps neither rebalancing nor a pinned copy busy", async () => {
+  const cluster = await SimCluster.start({ capacityBytes: 16 * MiB, segmentBytes: 256 * KiB });
+  const textOf = (grain: number) => `precious ${grain};`;
+  for (let grain = 0; grain < 48; grain += 1) {
+    await cluster.disk.writeText(1, grain, textOf(grain), grainBytes);
+    await rot(cluster, textOf(grain), copiesOf(cluster, grain));
+  }
+  await cluster.submit({ type: "setRebalance", mode: "on" });
+  const brick = await cluster.join();
+  await cluster.until(() => cluster.state.bricks[brick]?.rebalancing === true);
+  await cluster.poll(() => !cluster.state.bricks[brick]!.rebalancing, 180_000);
+  await cluster.submit({ type: "pinVolume", name: volumeName, brick });
+  await cluster.run(30_000);
+  const before = passesOf(cluster, "pin");
+  await cluster.run(30_000);
+  assert.equal(passesOf(cluster, "pin"), before);
+  const { pin } = await cluster.api("GET /v1/volumes/{name}", { name: volumeName });
+  assert.equal(pin!.complete, false);
+});
+
+test("a move into flash that fills up ends, and the cluster goes idle", async () => {
+  const capacitiesBytes = [24, 24, 24, 36, 36, 36].map((size) => size * MiB);
+  const { cluster } = await hybrid({ capacitiesBytes, segmentBytes: 256 * KiB });
+  await prefer(cluster, "hdd");
+  await fill(cluster, 36 * MiB);
+  await prefer(cluster, "ssd");
+  await cluster.run(70_000);
+  const { space, otherBytes } = await placementOf(cluster);
+  assert.ok(space === "full" && otherBytes > 0);
+  const before = passesOf(cluster, "class");
+  await cluster.run(200_000);
+  assert.equal(passesOf(cluster, "class"), before);
+});
+
+test("a move that waits for a brick shows what is left, and one with nothing left ends", async () => {
+  const { cluster } = await hybrid();
+  await prefer(cluster, "hdd");
+  await cluster.disk.fill(16);
+  await cluster.takeDown(5);
+  await prefer(cluster, "hdd");
+  await cluster.api("POST /v1/volumes/{name}/set", { name: volumeName, deviceClass: "ssd" });
+  await cluster.run(20_000);
+  const leftBytes = holdersOf(cluster).filter((brick) => brick > 3).length * grainBytes;
+  assert.ok(leftBytes > 0);
+  assert.partialDeepStrictEqual(await jobOf(cluster, /to ssd/), {
+    doneBytes: 2 * MiB - leftBytes,
+    totalBytes: 2 * MiB,
+    waitsFor: "brick 5 must be up, or replaced",
+  });
+  await cluster.bringBack(5);
+  await movesEnded(cluster);
+  assert.equal(classesOf(cluster), "ssd");
+});
+
+test("flash that sheds data shows how much of its headroom it has back", async () => {
+  const { cluster } = await hybrid({ ...smallFlash, copyBytesPerSecondMax: 128 * KiB });
+  await prefer(cluster, "hdd");
+  const ballast = await fill(cluster, 0);
+  for (let grain = 0; classMovesIn(cluster.state).length === 0; grain += 16) {
+    await writeSmall(cluster, ballast, grain, 16);
+  }
+  const shares = new Set<number>();
+  let hasTimeLeft = false;
+  await cluster.poll(async () => {
+    const job = await jobOf(cluster, /keep flash free/);
+    if (job !== undefined) shares.add(job.doneBytes! / job.totalBytes!);
+    hasTimeLeft ||= job?.leftSeconds !== undefined;
+    return job === undefined;
+  }, 180_000);
+  assert.ok(shares.size > 2 && [...shares].every((share) => share > 0 && share < 1));
+  assert.ok(hasTimeLeft);
 });
 
 test("writes that spill during a reboot stay, also if a class is guessed anew", async () => {
@@ -165,25 +278,55 @@ test("a class that is absent, on one machine or full refuses no write", async ()
 test("flash keeps its headroom from large writes, and sheds grains with one small chunk", async () => {
   const { cluster } = await hybrid(smallFlash);
   const ballast = await fill(cluster, 64 * MiB);
-  const flash = () => [1, 2, 3].map((brick) => cluster.state.bricks[brick]!);
-  assert.ok(flash().every(({ usedBytes }) => usedBytes < 32 * MiB));
+  assert.ok(flashOf(cluster).every(({ usedBytes }) => usedBytes < 32 * MiB));
+  await prefer(cluster, "hdd");
+  const before = cluster.totals.bytes("reclassed");
   const small = () => extentsOf(cluster).filter(({ sectorCount }) => sectorCount === 56);
-  const host = async () => {
-    for (let grain = 1024; grain < 3072; grain += 1) {
-      assert.equal(await ballast.write({ first: grain * 16, count: 7 }), "good");
-      await new Promise<void>((resolve) => void cluster.world.after(20, resolve));
-    }
-  };
-  await cluster.world.complete(host(), 600_000);
+  await writeSmall(cluster, ballast, 1024, 2048);
   await cluster.run(5000);
   await movesEnded(cluster);
   const moved = cluster.bricks.map((it) => metricsAt(cluster, it).endisk_class_moved_bytes_total!);
-  assert.ok(moved.reduce((sum, bytes) => sum + bytes) > 16 * MiB);
+  assert.ok(moved.reduce((sum, bytes) => sum + bytes) > before + 16 * MiB);
   assert.ok(small().some(({ holders }) => holders.every((brick) => brick > 3)));
-  const lacking = flash().filter((brick) => lacksHeadroom(cluster.state, brick, 1 / 2));
+  const lacking = flashOf(cluster).filter((brick) => lacksHeadroom(cluster.state, brick, 1 / 2));
   assert.deepEqual(lacking, []);
   assert.ok(isApart(cluster));
   assert.equal(await cluster.world.complete(ballast.check(), 600_000), null);
+});
+
+/** The flash was filled at level 1, and the spinning disks are empty. */
+async function upgradedWith(bytes: number) {
+  let levels = { ...ownLevels, newest: 1 };
+  const { cluster } = await hybrid({
+    ...smallFlash,
+    ...{ bricks: 3, gcEveryMs: 500, levelsOf: () => levels },
+  });
+  const ballast = await fill(cluster, bytes);
+  await cluster.submit({ type: "setRebalance", mode: "off" });
+  for (const _ of [4, 5, 6]) await cluster.join();
+  levels = ownLevels;
+  for (const brick of cluster.bricks) await cluster.reboot(brick);
+  await cluster.api("POST /v1/upgrade/finish");
+  await cluster.poll(() => Object.values(cluster.state.bricks).every(obeysReleases), 120_000);
+  return { cluster, ballast };
+}
+
+test("after an upgrade, flash that only lacks headroom keeps its data, though hosts write", async () => {
+  const { cluster, ballast } = await upgradedWith(27 * MiB);
+  await writeSmall(cluster, ballast, 1024, 64);
+  await cluster.run(10_000);
+  assert.ok(flashOf(cluster).some((brick) => lacksHeadroom(cluster.state, brick, 3 / 4)));
+  assert.equal(movedBytes(cluster), 0);
+});
+
+test("flash that was too full for small writes before an upgrade sheds once hosts write", async () => {
+  const { cluster, ballast } = await upgradedWith(50 * MiB);
+  const isClosed = () => flashOf(cluster).some((it) => lacksHeadroom(cluster.state, it, 1 / 4));
+  await cluster.run(10_000);
+  assert.deepEqual([isClosed(), movedBytes(cluster)], [true, 0]);
+  await writeSmall(cluster, ballast, 1024, 600);
+  await movesEnded(cluster);
+  assert.equal(isClosed(), false);
 });
 
 test("an evenly filled brick that is taken for flash sheds nothing, though hosts write", async () => {
