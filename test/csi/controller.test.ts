@@ -81,7 +81,8 @@ describe("CreateVolume", () => {
     const id = await csi.create("pvc-taken");
     const others = [range(2 * volumeBytes), range(MiB, MiB), fromVolume(id)];
     const xfs = { volumeCapabilities: [capability("xfs")] };
-    for (const fields of [...others, xfs, { parameters: { encrypt: "true" } }]) {
+    const classes = [{ encrypt: "true" }, { deviceClass: "hdd" }].map((it) => ({ parameters: it }));
+    for (const fields of [...others, xfs, ...classes]) {
       await assertFails(csi.create("pvc-taken", fields), "ALREADY_EXISTS");
     }
     assert.partialDeepStrictEqual(await cluster.show(id), { sizeBytes: volumeBytes });

@@ -311,7 +311,8 @@ test("a disk belongs to the node whose guest uses it, whatever number its name h
 test("a storage's settings are checked, and reach its new disks", async () => {
   const set = (...args: string[]) => pve.run("pvesm", "set", "safe", ...args);
   await assert.rejects(pve.add("safe", "--encrypt", "--compress"), /encrypted/);
-  await pve.add("safe", "--copies", "3", "--iops", "500");
+  await assert.rejects(pve.add("safe", "--device-class", "nvme"), /there is no class nvme/);
+  await pve.add("safe", "--copies", "3", "--iops", "500", "--device-class", "ssd");
   await call("alloc_image safe 100 raw base-100-plain 1024");
   await assert.rejects(set("--endisk-copies", "9"), /endisk-copies "9" must be from 1 to 4/);
   await assert.rejects(set("--endisk-copies", "4"), /4 copies need 4 bricks/);
@@ -321,13 +322,14 @@ test("a storage's settings are checked, and reach its new disks", async () => {
     selector: { label: "schedule/snapshots=daily" },
     keep: { daily: 1 },
   });
-  await set("--endisk-encrypt", "1", "--endisk-snapshots", "daily");
+  await set("--endisk-encrypt", "1", "--endisk-snapshots", "daily", "--endisk-device-class", "hdd");
   await call("alloc_image safe 100 raw - 1024");
-  const { copies, encrypted, limits, labels } = await pve.show("safe.vm-100-disk-0");
+  const { copies, encrypted, limits, labels, deviceClass } = await pve.show("safe.vm-100-disk-0");
   assert.deepEqual(
-    [copies, encrypted, limits, labels],
-    [3, true, { iops: 500 }, { "schedule/snapshots": "daily" }],
+    [copies, encrypted, limits, labels, deviceClass],
+    [3, true, { iops: 500 }, { "schedule/snapshots": "daily" }, "hdd"],
   );
+  assert.equal((await pve.show("safe.base-100-plain")).deviceClass, "ssd");
   await assert.rejects(
     call("clone_image safe base-100-plain 101"),
     /not encrypted; make a full clone/,
