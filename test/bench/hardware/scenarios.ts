@@ -77,7 +77,10 @@ export function sizesOf(scenario: Scenario, { machines, copies }: Hardware, used
   const { capacityBytes, dataBytes } = scenario.isUsed
     ? { capacityBytes: used.capacityBytes, dataBytes: storedBytes / copies }
     : newSizes;
-  const volumeBytes = Math.floor(dataBytes / scenario.clients(machines).length / MiB) * MiB;
+  // A rebuild must outlast its measurement, so the lost machine holds as much in any cluster.
+  const factor = scenario === scenarios.rebuild ? (machines - 1) / 2 : 1;
+  const volumeBytes =
+    Math.floor((factor * dataBytes) / scenario.clients(machines).length / MiB) * MiB;
   const smallCapacityBytes = Math.max(capacityBytes / 8, 256 * MiB);
   return { capacityBytes, smallCapacityBytes, volumeBytes };
 }
