@@ -16,7 +16,7 @@ interface ShareDeps {
   readonly clock: Clock;
   /** The operator's setting, from 0 to 1. */
   share(): number;
-  /** A count of what this brick's gateways have done for hosts; it only grows. */
+  /** The reads and writes that this brick's gateways have completed for hosts. */
   servedCount(): number;
 }
 
@@ -81,6 +81,10 @@ export class TimeShare {
     if (servedCount !== this.#servedCount) this.noteBusy();
     this.#servedCount = servedCount;
     return this.#deps.clock.nowMs() - this.#busyMs;
+  }
+
+  get servedCount(): number {
+    return this.#deps.servedCount();
   }
 
   get areHostsBusy(): boolean {

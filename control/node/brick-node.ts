@@ -378,7 +378,7 @@ function startServices(
   const share: TimeShare = new TimeShare({
     clock: platform.clock,
     share: () => backgroundShareOf(state()),
-    servedCount: () => volumes.stats.readBytes + volumes.stats.writeBytes,
+    servedCount: () => volumes.stats.reads + volumes.stats.writes,
   });
   map.submit = submit;
   map.onCommit.push((_replica, { epoch }) => epoch > 0 && share.noteBusy());

@@ -1,6 +1,7 @@
 import { assert } from "../../assert.ts";
 import { chunkMarkMessage } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
+import { backgroundShareOf } from "../../cluster/records/settings.ts";
 import { hintsMax } from "../../map/messages/entry-tail.ts";
 import { isReleased } from "../../map/replica/grain-records.ts";
 import { latestHolders } from "../../map/replica/new-hints.ts";
@@ -22,6 +23,7 @@ import {
   copyChunksMax,
   type WantedChunk,
 } from "./copy-messages.ts";
+import { RebuildGate } from "./rebuild-gate.ts";
 
 /** Chunks move in batches of at most `copyChunksMax` and this size, several at a time. */
 const batchBytesMax = 2 * MiB;
@@ -75,9 +77,16 @@ type Answers<Answer> = Map<Move, Map<BrickNumber, Answer>>;
  */
 export class ChunkMover {
   readonly #deps: MoverDeps;
+  readonly #gate: RebuildGate;
 
   constructor(deps: MoverDeps) {
     this.#deps = deps;
+    this.#gate = new RebuildGate({
+      clock: deps.platform.clock,
+      share: () => backgroundShareOf(deps.state()),
+      servedCount: () => deps.share.servedCount,
+      areHostsBusy: () => deps.share.areHostsBusy,
+    });
   }
 
   /** Carries out the moves of a page. False if the page has to be planned again. */
@@ -93,7 +102,7 @@ export class ChunkMover {
     return areStarted && !isPutOff;
   }
 
-  /** False if a target has put some moves off. They are planned anew, as the map may change. */
+  /** False if some moves have been put off. They are planned anew, as the map may change. */
   async #moveBatch<Planned extends Move>(
     { replica, noteError }: Page,
     moves: readonly Planned[],
@@ -101,11 +110,15 @@ export class ChunkMover {
   ): Promise<boolean> {
     // Read the GC epoch before any request, so that every brick's protection starts no earlier.
     const { gcEpoch } = this.#deps.state();
-    const copies = await askBricks(
-      moves,
-      ({ to }) => to.targets,
-      (target, some) => this.#copy(target, some, work.urgency, gcEpoch),
-    );
+    const copy = () =>
+      askBricks(
+        moves,
+        ({ to }) => to.targets,
+        (target, some) => this.#copy(target, some, work.urgency, gcEpoch),
+      );
+    const isRebuild = work.urgency === "repair" && moves.some(({ to }) => to.targets.length > 0);
+    const copies = await (isRebuild ? this.#gate.run(copy) : copy());
+    if (copies === null) return false;
     const targetsWith = (move: Move, ...wanted: CopyOutcome[]) =>
       move.to.targets.filter((target) => wanted.includes(copies.get(move)!.get(target)!));
     const isPutOff = (move: Move) => targetsWith(move, "later").length > 0;

@@ -12,7 +12,8 @@ import { KiB, MiB } from "../../sizes.ts";
  * So a rebuild runs without rests, but with little in flight, since a host's command queues behind
  * that. Its own steps show when hosts need the link or a disk: they queue too, and become late.
  * Only the time by which they are late counts against the share, and steps then get smaller. Other
- * receivers of one source make steps late in the same way, so their sum is limited too.
+ * receivers of one source make fetches late too. Smaller steps suffice for that, so a fetch causes
+ * no rest if half its size would have been on time.
  */
 
 export interface Pace {
@@ -49,6 +50,7 @@ const growthShare = 1 / 16;
 
 export interface Step {
   readonly pace: Pace;
+  readonly bytesMax: number;
   phase: Phase;
   sinceMs: number;
 }
@@ -84,7 +86,7 @@ export class CopyPace {
     assert(this.hasRoom(pace));
     this.#fetchCount += 1;
     this.#stepCount += 1;
-    return { pace, phase: "fetch", sinceMs: nowMs };
+    return { pace, bytesMax: this.stepBytes(pace), phase: "fetch", sinceMs: nowMs };
   }
 
   /** Call when the step has fetched its chunks, and again when it has stored them. */
@@ -94,7 +96,7 @@ export class CopyPace {
     // An operator who lowers the share wants hosts to wait less, too.
     const patience = (100 * share) / backgroundPercentDefault;
     const dueMs = step.sinceMs + patience * pace.allowedMs[phase];
-    if (nowMs > dueMs) this.#noteLate(pace, dueMs, nowMs);
+    if (nowMs > dueMs) this.#noteLate(step, dueMs, nowMs);
     else if (isElastic(pace) && phase === "fetch") {
       this.#sizeShare = Math.min(1, this.#sizeShare + growthShare);
       const earnedMs = share * (nowMs - step.sinceMs);
@@ -105,15 +107,20 @@ export class CopyPace {
     [step.phase, step.sinceMs] = ["store", nowMs];
   }
 
-  #noteLate(pace: Pace, dueMs: number, nowMs: number): void {
+  #noteLate({ pace, phase, bytesMax, sinceMs }: Step, dueMs: number, nowMs: number): void {
     const lateMs = nowMs - Math.max(dueMs, this.#bookedToMs);
-    const unpaidMs = lateMs - this.#creditMs;
+    let unpaidMs = lateMs - this.#creditMs;
     this.#bookedToMs = nowMs;
     this.#creditMs = Math.max(0, -unpaidMs);
     if (unpaidMs <= 0) return;
-    this.restEndMs = Math.max(this.restEndMs, nowMs + this.#share.book(unpaidMs, 0, pace.partMin));
-    if (isElastic(pace))
+    if (isElastic(pace)) {
       this.#sizeShare = Math.max(stepBytesMin / pace.stepBytesMax, this.#sizeShare / 2);
+      const isHalfOnTime = bytesMax > stepBytesMin && (sinceMs + nowMs) / 2 <= dueMs;
+      if (phase === "fetch" && isHalfOnTime) return;
+      // The step itself has taken no more than this. Beyond it, it has waited behind hosts.
+      unpaidMs = Math.min(unpaidMs, pace.allowedMs[phase]);
+    }
+    this.restEndMs = Math.max(this.restEndMs, nowMs + this.#share.book(unpaidMs, 0, pace.partMin));
   }
 }
 

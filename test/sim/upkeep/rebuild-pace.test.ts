@@ -5,7 +5,10 @@ import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts"
 import type { Volume } from "../../../brick/volume/volume.ts";
 import { SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
-/** A rebuild beside hosts, on cheap links and disks. All times are simulated. */
+/**
+ * A rebuild beside hosts, on cheap links and disks. All times are simulated, all settings are the
+ * defaults, and the bounds are those of docs/internals/copies.md.
+ */
 
 const linkBytesPerSecond = 117e6;
 const disks = {
@@ -61,6 +64,7 @@ async function rebuildBeside(cluster: SimCluster, lost: BrickNumber, load: Load,
   const { world } = cluster;
   const prng = new Prng(2);
   const tookMs: number[] = [];
+  let sentCount = 0;
   let isOver = false;
   const workers = Array.from({ length: load.depth }, async (_, nth) => {
     let nextMs = world.clock.nowMs + (nth * load.periodMs) / load.depth;
@@ -69,17 +73,19 @@ async function rebuildBeside(cluster: SimCluster, lost: BrickNumber, load: Load,
       await new Promise<void>((resolve) => world.after(waitMs, resolve));
       const sentMs = world.clock.nowMs;
       nextMs = sentMs + load.periodMs;
+      sentCount += 1;
       assert.ok((await load.send(cluster.volumeAt(1)!, prng)).ok);
       tookMs.push(world.clock.nowMs - sentMs);
     }
   });
   const measure = async (isDone: () => boolean) => {
     const [fromMs, fromCount, fromBytes] = [world.clock.nowMs, tookMs.length, cluster.copiedBytes];
+    const fromSent = sentCount;
     await cluster.until(() => isDone() || world.clock.nowMs >= fromMs + spanMs);
     const seconds = (world.clock.nowMs - fromMs) / 1000;
     const times = tookMs.slice(fromCount).sort((a, b) => a - b);
     return {
-      rate: times.length / seconds,
+      rate: (sentCount - fromSent) / seconds,
       p99Ms: times[Math.floor(0.99 * times.length)]!,
       linkShare: (cluster.copiedBytes - fromBytes) / seconds / linkBytesPerSecond,
     };
@@ -106,11 +112,18 @@ test("on spinning disks, a rebuild also takes what a modest guest leaves", async
   const result = await rebuildBeside(await startDegraded("hdd"), 3, guest(100), 2000);
   // The limit is the receiver's disk, whose commits take 30 ms and more.
   assert.ok(result.linkShare >= 0.25 && result.keptShare >= 0.95, result.text);
+  assert.ok(result.p99Ms <= 150, result.text);
 });
 
 test("a rebuild yields to hosts that fill the link, and still makes progress", async () => {
-  const result = await rebuildBeside(await startDegraded("ssd"), 3, bulkWriter, 600);
+  const result = await rebuildBeside(await startDegraded("ssd"), 3, bulkWriter, 1200);
   assert.ok(result.keptShare >= 0.9 && result.linkShare > 0, result.text);
+});
+
+test("a host that waits for each write loses little more than the share of time", async () => {
+  const loneWriter: Load = { depth: 1, periodMs: 0, send: (...args) => write(...args, 8 * KiB) };
+  const result = await rebuildBeside(await startDegraded("ssd"), 3, loneWriter, 2000);
+  assert.ok(result.keptShare >= 0.85 && result.linkShare >= 0.05, result.text);
 });
 
 test("many receivers together keep no long queue at a source's disk", async () => {

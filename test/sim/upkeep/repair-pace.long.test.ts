@@ -8,7 +8,13 @@ import { decodeChunkCopy } from "../../../brick/upkeep/repair/copy-messages.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { measureRepair } from "../scaling/repair-run.ts";
 import { type SimCluster, slowCopies } from "../sim-cluster.ts";
-import { extentsOf, hasTwoCopies, isRepairIdle, startWithData } from "../testing/replication.ts";
+import {
+  extentsOf,
+  hasTwoCopies,
+  isRepairIdle,
+  repairCounters,
+  startWithData,
+} from "../testing/replication.ts";
 
 /** A plausible speed for disks and for the link between two bricks. */
 const hardwareBytesPerSecond = 120 * MiB;
@@ -60,10 +66,9 @@ async function lose(cluster: SimCluster, brick: BrickNumber): Promise<void> {
   await cluster.submit({ type: "brickFailed", number: brick });
 }
 
-test("with a small share of time, a rebuild at most doubles the p99 write latency", async () => {
+test("rebuilding a lost brick at most doubles the p99 write latency", async () => {
   const cluster = await startWithData();
-  await cluster.submit({ type: "setSettings", backgroundPercent: 2 });
-  await cluster.disk.fill(800);
+  await cluster.disk.fill(1600);
   modelHardware(cluster);
   const dead = cluster.nonVoter;
   await cluster.takeDown(dead);
@@ -73,7 +78,9 @@ test("with a small share of time, a rebuild at most doubles the p99 write latenc
   const before = await writeLatencies(cluster, 1, () => cluster.world.clock.nowMs >= endMs);
   assert.equal(cluster.copiedBytes, 0);
   await cluster.submit({ type: "brickFailed", number: dead });
-  const during = await writeLatencies(cluster, 1, () => cluster.copiedBytes > 8 * MiB);
+  const during = await writeLatencies(cluster, 1, () => isRepairIdle(cluster));
+  const { repairBytes } = repairCounters(cluster);
+  assert.ok(repairBytes > 20 * MiB, `${repairBytes} bytes`);
   assert.ok(before.length > 1000 && during.length > 200, `${before.length}, ${during.length}`);
   const [p99Before, p99During] = [percentile(before, 0.99), percentile(during, 0.99)];
   assert.ok(p99During <= 2 * p99Before, `p99 ${p99Before} ms before, ${p99During} ms during`);
@@ -94,17 +101,17 @@ test("on an idle cluster, repair runs at the speed of the disks, also in small c
 test("while hosts are busy, a larger share of time makes a rebuild faster", async () => {
   const rebuildMs = async (backgroundPercent: number) => {
     const cluster = await startWithData();
-    await cluster.disk.fill(800);
+    await cluster.disk.fill(1600);
     modelHardware(cluster);
     await cluster.submit({ type: "setSettings", backgroundPercent });
     await lose(cluster, cluster.nonVoter);
-    await writeLatencies(cluster, 1, () => cluster.copiedBytes > MiB);
+    await writeLatencies(cluster, 1, () => cluster.copiedBytes > 12 * MiB);
     const sinceMs = cluster.world.clock.nowMs;
-    await writeLatencies(cluster, 1, () => cluster.copiedBytes > 9 * MiB);
+    await writeLatencies(cluster, 1, () => cluster.copiedBytes > 24 * MiB);
     return cluster.world.clock.nowMs - sinceMs;
   };
-  const [slowMs, fastMs] = [await rebuildMs(2), await rebuildMs(50)];
-  assert.ok(slowMs > 3 * fastMs, `${slowMs} ms at 2 %, ${fastMs} ms at 50 %`);
+  const [slowMs, fastMs] = [await rebuildMs(10), await rebuildMs(50)];
+  assert.ok(slowMs > 3 * fastMs, `${slowMs} ms at 10 %, ${fastMs} ms at 50 %`);
 });
 
 test("a brick counts as lost after the time that the operator has set", async () => {
