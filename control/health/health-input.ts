@@ -36,6 +36,13 @@ export function causesOf(bricks: Iterable<number>): string[] {
   return [...bricks].map((number) => `brick ${number}`);
 }
 
+/** What a job waits for while repair has work. Empty if it has none. */
+export function repairWaitText(stats: HealthInput["stats"]): string {
+  const busy = [...stats.values()].filter(({ repairPending }) => repairPending > 0);
+  if (busy.some(({ repairShort }) => repairShort > 0)) return "missing copies come first";
+  return busy.length > 0 ? "a check of all copies comes first" : "";
+}
+
 export function diskOf(brick: number): string {
   return `disk of brick ${brick}`;
 }

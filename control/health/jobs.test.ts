@@ -103,6 +103,10 @@ test("rebalancing reports its progress, or why it is waiting", () => {
   assert.match(waits(withState(withNewBrick(), { rebalance: "off" })), /endisk rebalance idle/);
   assert.match(
     waits(withStats(withNewBrick(), 1, { repairPending: 1 })),
+    /a check of all copies comes first/,
+  );
+  assert.match(
+    waits(withStats(withNewBrick(), 1, { repairPending: 1, repairShort: 1 })),
     /missing copies come first/,
   );
 });

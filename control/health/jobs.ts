@@ -27,7 +27,7 @@ import { bricksText } from "../state/counted-text.ts";
 import { replicasNow } from "../state/shards/shard-commands.ts";
 import { longestOrigins } from "../state/snapshots/flatten-commands.ts";
 import { backupJobs } from "./backups/backup-status.ts";
-import { type HealthInput, notedAt } from "./health-input.ts";
+import { type HealthInput, notedAt, repairWaitText } from "./health-input.ts";
 import { resyncJobs } from "./mirrors/mirror-status.ts";
 import { type Facts, isCounted } from "./safety.ts";
 import { classJobs } from "./volumes/class-placement.ts";
@@ -301,7 +301,8 @@ function rebalanceJob(facts: HealthInput, brick: BrickRecord): Job {
 function rebalanceWaitsFor({ state, stats }: HealthInput, brick: BrickRecord): string {
   if (brick.isBypassed) return `brick ${brick.number} is bypassed: check its disk`;
   if (state.rebalance === "off") return "`endisk rebalance idle` lets data move again";
-  if (sumOf(stats, ({ repairPending }) => repairPending) > 0) return "missing copies come first";
+  const repair = repairWaitText(stats);
+  if (repair !== "") return repair;
   if (isAllMoved(state)) {
     const hasPins = Object.values(state.volumes).some(({ pin }) => pin !== undefined);
     return `no more data belong on it; ${hasPins ? "end a pin, or " : ""}add a brick`;

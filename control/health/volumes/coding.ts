@@ -18,7 +18,7 @@ import { progressView } from "../../api/resources/fields.ts";
 import { codeCounts } from "../../node/brick-stats.ts";
 import { bricksText, isAre, protectionName } from "../../state/counted-text.ts";
 import { ofVolumes } from "../concerns.ts";
-import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
+import { causesOf, type Finding, type HealthInput, repairWaitText } from "../health-input.ts";
 
 /** How far erasure coding and compression have come, from the counts of the shards' primaries. */
 
@@ -47,8 +47,8 @@ export function codingOf(facts: Facts, volume: VolumeRecord): Volume["coding"] {
 
 /** Why nothing is converted, although enough bricks could take the data. Empty if unknown. */
 function standstill({ state, stats }: Facts, volume: VolumeRecord): string {
-  const isRepairing = [...stats.values()].some(({ repairPending }) => repairPending > 0);
-  if (isRepairing) return "missing copies come first";
+  const repair = repairWaitText(stats);
+  if (repair !== "") return repair;
   const mayGrow = volume.dataFragments !== 4 || volume.copiesMade !== undefined;
   if (!mayGrow || !isAnyBrickTight(state)) return "";
   return `${hostsSpaceText}, so no data go to a form that takes more space: free some, add a brick, or set the former code again`;
