@@ -8,6 +8,7 @@ import {
   type ShardView,
   volumeByUuid,
 } from "../cluster/cluster-state.ts";
+import { isSteady } from "../cluster/epochs.ts";
 import { spaceInView } from "../cluster/placement/full-bricks.ts";
 import type { Fallback, FallbackNote } from "../cluster/records/fallback.ts";
 import { newestRecoveryPoint } from "../cluster/recovery-points.ts";
@@ -310,6 +311,7 @@ export class MapService {
       stateVersion: () => this.#state?.version ?? 0,
       clusterTimeMs: () => this.#state?.clusterTimeMs ?? 0,
       gcEpoch: () => this.#state?.gcEpoch ?? 0,
+      isSteady: (brick) => this.#state !== null && isSteady(this.#state, brick),
       isDead: (branch) => this.#isDead(branch),
       isReadBetween: (branch, after, upTo) =>
         this.#state === null ||

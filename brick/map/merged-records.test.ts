@@ -93,7 +93,7 @@ test("a record is not merged while its holders are being corrected", async () =>
   const replica = scene.replica(1);
   const { key } = readPoint(replica, middle, 0, 1)[0]!.value.extents[0]!;
   const hints = [{ grain: 0, generation: 0, key, owner: noOwner, holders: [1, 3] }];
-  assert.ok(proposeHints(replica, { branch: middle.branch, hints }, 0));
+  assert.ok(proposeHints(replica, { branch: middle.branch, hints, hasAnswered: () => true }, 0));
   assert.equal(missingIn(scene), null);
   await scene.run();
   await merge(scene);

@@ -249,6 +249,7 @@ const stoppedEffects: ReplicaEffects = {
   boot: refuse,
   clusterTimeMs: refuse,
   gcEpoch: refuse,
+  isSteady: refuse,
   isDead: refuse,
   olderReaders: refuse,
   isReadBetween: refuse,

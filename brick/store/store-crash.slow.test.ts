@@ -55,21 +55,19 @@ test("no power cut in the life of slots loses a chunk or a slot", () =>
 test("no power cut loses a chunk whose slot shares the flush of its commit", () =>
   cutLifeOfSlots({ isFlushSlow: true }));
 
-test("no power cut loses a chunk whose slot joins an open commit", async () => {
+async function cutSlotWrites(name: string, record: typeof recordCarried): Promise<void> {
   const prng = new Prng(5);
   const counts: StateCounts = new Map();
   const options = { statesPerCut: sized({ gate: 3, release: 16 }), cutShare: 1, workShare: 0.2 };
-  await exploreCrashes(await recordOpenCommits(prng), options, { prng, counts, name: "open" });
+  await exploreCrashes(await record(prng), options, { prng, counts, name });
   assert.ok(counts.has("slots write"));
-});
+}
 
-test("no power cut loses a chunk on its way from a map record to a slot", async () => {
-  const prng = new Prng(5);
-  const counts: StateCounts = new Map();
-  const options = { statesPerCut: sized({ gate: 3, release: 16 }), cutShare: 1, workShare: 0.2 };
-  await exploreCrashes(await recordCarried(prng), options, { prng, counts, name: "carried" });
-  assert.ok(counts.has("slots write"));
-});
+test("no power cut loses a chunk whose slot joins an open commit", () =>
+  cutSlotWrites("open", recordOpenCommits));
+
+test("no power cut loses a chunk on its way from a map record to a slot", () =>
+  cutSlotWrites("carried", recordCarried));
 
 test("no power cut during any two operations loses acknowledged data or invents data", async () => {
   const prng = new Prng(7);

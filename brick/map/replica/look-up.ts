@@ -1,4 +1,4 @@
-import { handoffBranch, pastBranch } from "../../cluster/branch-numbers.ts";
+import { handoffBranch, ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
 import { liveGeneration } from "../../cluster/branches.ts";
 import { grainsPerShardRun, type Point } from "../../cluster/cluster-state.ts";
 import { groupPartsMax } from "../messages/group.ts";
@@ -12,6 +12,7 @@ import {
 import type { Extent } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
 import { isLogEndNoted } from "./fallback.ts";
+import { withPendingHints } from "./latest-holders.ts";
 import { type GrainExtents, readThrough, unmappedAt } from "./read-points.ts";
 import type { Replica } from "./replica-state.ts";
 import { leadingRole } from "./requests.ts";
@@ -48,8 +49,23 @@ export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupRe
     return { ...first, coveredCount: nextRecorded(replica, request, origins) - request.firstGrain };
   }
   const page = firstPage(readPresent(replica, request, origins), request);
+  // Only a copy asks for a version. It lists holders that are down, without asking them.
+  if (request.stateVersionMin) applyPendingHints(replica, page.grains, [request, ...origins]);
   const unmapped = unmappedIn(replica, { ...request, grainCount: page.coveredCount }, origins);
   return { ...found, ...page, ...(unmapped.length > 0 && { unmapped }) };
+}
+
+function applyPendingHints(
+  replica: Replica,
+  grains: GrainExtents,
+  layers: readonly { branch: number }[],
+): void {
+  if (leadingRole(replica)!.ownChanges === 0) return;
+  for (const [grain, extents] of grains) {
+    const isRead = (record: GrainKey) =>
+      record.grain === grain && layers.some(({ branch }) => branch === ownBranch(record.branch));
+    grains.set(grain, withPendingHints(replica, extents, isRead));
+  }
 }
 
 /** Whether this replica is the primary and its table has every acknowledged change. */

@@ -76,27 +76,6 @@ export function chunksExpectedHere(replica: Replica, { branch, hints }: Entry): 
   return record?.extents.some((it) => it.owner === owner && it.key.equals(key)) ? [key] : [];
 }
 
-/**
- * Looks up the holders that a record will list for a chunk once the pending entries have committed.
- * A fallback keeps the hints of `newHints` pending, so the table may name a brick that never had
- * the chunk. The result is null if the record does not name the chunk.
- */
-export function latestHolders({ pending, table, shard, metadata }: Replica) {
-  const hinted = new Map<string, readonly BrickNumber[]>();
-  const nameOf = ({ branch, grain, generation }: GrainKey, chunk: OwnedKey) =>
-    `${branch}/${grain}/${generation}/${ownedName(chunk)}`;
-  for (const { branch, hints } of pending.values()) {
-    for (const hint of hints) hinted.set(nameOf({ branch, ...hint }, hint), hint.holders);
-  }
-  return (record: GrainKey, chunk: OwnedKey): readonly BrickNumber[] | null => {
-    const holders = hinted.get(nameOf(record, chunk));
-    if (holders !== undefined) return holders;
-    const extents = table.get("base", shard, metadata.incarnation, record)?.extents ?? [];
-    const same = extents.filter(({ key }) => key.equals(chunk.key));
-    return same.length === 0 ? null : same.flatMap((extent) => extent.holders);
-  };
-}
-
 function areSame(some: readonly BrickNumber[], others: readonly BrickNumber[]): boolean {
   return some.length === others.length && others.every((brick) => some.includes(brick));
 }

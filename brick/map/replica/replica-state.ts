@@ -51,6 +51,8 @@ export interface ReplicaEffects {
   stateVersion(): number;
   clusterTimeMs(): number;
   gcEpoch(): number;
+  /** Whether the brick has been up since the present GC epoch began. */
+  isSteady(brick: BrickNumber): boolean;
   /** Whether no volume writes to this branch (line of history) any more. This is permanent. */
   isDead(branch: number): boolean;
   /**

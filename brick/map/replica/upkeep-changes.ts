@@ -3,6 +3,7 @@ import { replicasOf } from "../../cluster/cluster-state.ts";
 import { isTooOld } from "../../cluster/epochs.ts";
 import { mergedGeneration } from "../../cluster/flattening.ts";
 import { currentFallback } from "../../cluster/records/fallback.ts";
+import type { BrickNumber } from "../../sizes.ts";
 import {
   type DroppedKey,
   type Hint,
@@ -12,6 +13,7 @@ import {
   preservedBytesOf,
   type RewrittenRecord,
 } from "../messages/entry-tail.ts";
+import { mayListUnasked } from "./latest-holders.ts";
 import { isUpToDate } from "./look-up.ts";
 import { isGrainChanging } from "./pending-changes.ts";
 import { hasPipelineSlot, propose } from "./primary.ts";
@@ -90,13 +92,20 @@ export function proposeMerged(
   replica.effects.counters.mergedRecords += preserved.length;
 }
 
+interface Hints {
+  readonly branch: number;
+  readonly hints: readonly Hint[];
+  /** Whether the brick has confirmed its copy. The default fits marks, which ask steady bricks. */
+  readonly hasAnswered?: (hint: Hint, brick: BrickNumber) => boolean;
+}
+
 /**
  * Records the bricks that hold chunks, in one entry. They were asked in `gcEpoch` or later. False
- * if it cannot be proposed now.
+ * if it cannot be proposed now, or would bring back a holder that nobody vouches for.
  */
 export function proposeHints(
   replica: Replica,
-  { branch, hints }: { branch: number; hints: readonly Hint[] },
+  { branch, hints, hasAnswered = (_hint, brick) => replica.effects.isSteady(brick) }: Hints,
   gcEpoch: number,
   committed = () => {},
 ): boolean {
@@ -104,6 +113,12 @@ export function proposeHints(
   const role = leadingRole(replica);
   if (role === null || !hasPipelineSlot(replica, role)) return false;
   if (isTooOld(gcEpoch, replica.effects.gcEpoch())) return false;
+  const isVouchedFor = (hint: Hint) =>
+    hint.holders.every(
+      (brick) =>
+        hasAnswered(hint, brick) || mayListUnasked(replica, { branch, ...hint }, hint, brick),
+    );
+  if (!hints.every(isVouchedFor)) return false;
   propose(replica, role, { kind: "rehint", branch, hints }, committed);
   return true;
 }

@@ -2,9 +2,9 @@ import { assert } from "../../assert.ts";
 import { chunkMarkMessage } from "../../chunk/mark-messages.ts";
 import { brickOf, type ClusterState, isReachable } from "../../cluster/cluster-state.ts";
 import { backgroundShareOf } from "../../cluster/records/settings.ts";
-import { hintsMax } from "../../map/messages/entry-tail.ts";
+import { type Hint, hintsMax } from "../../map/messages/entry-tail.ts";
 import { isReleased } from "../../map/replica/grain-records.ts";
-import { latestHolders } from "../../map/replica/new-hints.ts";
+import { mayListUnasked } from "../../map/replica/latest-holders.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import { proposeHints } from "../../map/replica/upkeep-changes.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
@@ -65,7 +65,12 @@ interface Found {
   readonly move: Move;
   readonly holders: readonly BrickNumber[];
   readonly isComplete: boolean;
+  /** The holders that were down, and so have not confirmed their copies. */
+  readonly unasked: readonly BrickNumber[];
 }
+
+/** Whether a brick has a chunk: "listed" if it is down and in the map, null if it is silent. */
+type Has = boolean | "listed" | null;
 
 /** The answers of bricks about each move of a batch. */
 type Answers<Answer> = Map<Move, Map<BrickNumber, Answer>>;
@@ -156,16 +161,22 @@ export class ChunkMover {
     const done = new Set<Move>();
     const byBranch = Map.groupBy(known, ({ move }) => move.entry.branch);
     const recorded = [...byBranch].map(async ([branch, some]) => {
-      const planned = some.map(({ move, holders }) => {
-        const sources = move.to.sources.filter((brick) => atSources.get(move)?.get(brick));
+      const unaskedIn = new Map<Hint, BrickNumber[]>();
+      const planned = some.map(({ move, holders, unasked }) => {
+        const has = atSources.get(move) ?? new Map<BrickNumber, Has>();
+        const sources = move.to.sources.filter((brick) => has.get(brick));
         const named = [...new Set([...holders, ...sources])].slice(0, holdersMax);
         const { grain, generation } = move.entry;
         const { key, owner } = move.to;
-        return { grain, generation, key: Buffer.from(key), owner, holders: named };
+        const hint = { grain, generation, key: Buffer.from(key), owner, holders: named };
+        unaskedIn.set(hint, [...unasked, ...unaskedOf(has)]);
+        return hint;
       });
       const hints = fittingHints(replica, this.#deps.state(), branch, planned);
       const { promise, resolve } = Promise.withResolvers<void>();
-      if (hints.length === 0 || !proposeHints(replica, { branch, hints }, gcEpoch, resolve)) return;
+      const hasAnswered = (hint: Hint, brick: BrickNumber) => !unaskedIn.get(hint)!.includes(brick);
+      if (hints.length === 0) return;
+      if (!proposeHints(replica, { branch, hints, hasAnswered }, gcEpoch, resolve)) return;
       if (!(await commitsInView(this.#deps.platform.clock, replica, promise))) return;
       for (const [at, { move, isComplete }] of some.entries()) {
         if (isComplete && hints.includes(planned[at]!)) done.add(move);
@@ -175,20 +186,15 @@ export class ChunkMover {
     return done;
   }
 
-  /**
-   * Has the brick protect the chunks from GC as of `gcEpoch`, and says which it has. A brick that
-   * is down counts as having those for which the map still lists it. The answers are null if a
-   * reachable brick did not reply.
-   */
+  /** Has the brick protect the chunks from GC as of `gcEpoch`, and says which it has. */
   async #protect(
     replica: Replica,
     brick: BrickNumber,
     moves: readonly Move[],
     gcEpoch: number,
-  ): Promise<(boolean | null)[]> {
+  ): Promise<Has[]> {
     if (!isReachable(brickOf(this.#deps.state(), brick))) {
-      const listed = latestHolders(replica);
-      return moves.map(({ entry, to }) => listed(entry, to)?.includes(brick) ?? true);
+      return moves.map(({ entry, to }) => mayListUnasked(replica, entry, to, brick) && "listed");
     }
     const marks = { gcEpoch, source: "other", chunks: moves.map(({ to }) => to) } as const;
     const has = await this.#deps.calls.request(brick, chunkMarkMessage, marks);
@@ -216,14 +222,18 @@ export class ChunkMover {
 function foundOf(
   move: Move,
   made: readonly BrickNumber[],
-  has: ReadonlyMap<BrickNumber, boolean | null>,
+  has: ReadonlyMap<BrickNumber, Has>,
 ): Found | null {
   const { to } = move;
   if (made.length === 0 && to.targets.length > 0) return null;
   if (to.kept.some((brick) => has.get(brick) === null)) return null;
   const holders = [...to.kept.filter((brick) => has.get(brick)), ...made];
   const isComplete = to.full && holders.length === to.kept.length + to.targets.length;
-  return { move, holders, isComplete };
+  return { move, holders, isComplete, unasked: unaskedOf(has) };
+}
+
+function unaskedOf(has: ReadonlyMap<BrickNumber, Has>): BrickNumber[] {
+  return [...has.keys()].filter((brick) => has.get(brick) === "listed");
 }
 
 function inBatches<Planned extends Move>(moves: readonly Planned[]): Planned[][] {

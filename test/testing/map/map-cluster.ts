@@ -240,7 +240,7 @@ export class MapCluster {
     let isCommitted = false;
     const committed = () => void (isCommitted = true);
     const propose = (replica: Replica) =>
-      proposeHints(replica, { branch: this.branch, hints }, 0, committed);
+      proposeHints(replica, { branch: this.branch, hints, hasAnswered: () => true }, 0, committed);
     await this.world.runUntil(() => this.nodes.get(this.shard.primary)!.map.led().some(propose));
     await this.world.runUntil(() => isCommitted);
   }
