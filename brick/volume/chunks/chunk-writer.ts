@@ -378,10 +378,11 @@ export class ChunkWriter {
     }
   }
 
-  #isOverdue({ brick, movedMs }: Asked, nowMs: number): boolean {
+  #isOverdue({ brick, movedMs, via }: Asked, nowMs: number): boolean {
     if (brickOf(this.#context.state(), brick)?.isBypassed) return true;
-    // Do not hedge a throttled put: an extra copy would take space just when it is scarce.
-    if (this.#mayHoldBack(brick)) return false;
+    // Do not hedge a throttled put: an extra copy would take space just when it is scarce. One that
+    // is passed on may be lost, and sending it directly makes no extra copy.
+    if (this.#mayHoldBack(brick) && via.length === 0) return false;
     return nowMs - movedMs >= this.#context.health.writeHedgeAfterMs(brick);
   }
 

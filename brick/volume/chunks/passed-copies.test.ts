@@ -8,6 +8,7 @@ import {
 } from "../../../test/testing/volume/gateway-bench.ts";
 import { chunkKey } from "../../chunk/key.ts";
 import { chunkReleaseMessage } from "../../chunk/mark-messages.ts";
+import { noPressure } from "../../cluster/space/brick-space.ts";
 import { Prng } from "../../platform/prng.ts";
 import { grainBytes, MiB } from "../../sizes.ts";
 
@@ -71,6 +72,21 @@ test("a broken second link is blamed on no brick, and is avoided for a while", a
   broken.clear();
   await cluster.time.run(2000);
   assert.deepEqual((await writeNew()).links, ["1>2", "2>3"]);
+});
+
+test("a chunk that is lost on its way to a brick short of space is soon sent directly", async () => {
+  const { cluster, broken, writeNew } = begin();
+  cluster.setBrick(3, { pressure: { ...noPressure, short: true, reserveBytes: 64 * MiB } });
+  broken.add("2>3");
+  const { links, tookMs } = await writeNew();
+  assert.deepEqual(links, ["1>2", "2>3", "1>3"]);
+  assert.ok(tookMs < 500, `${tookMs} ms`);
+});
+
+test("a brick that throttles gets its chunks directly", async () => {
+  const { cluster, writeNew } = begin();
+  cluster.setBrick(3, { pressure: { ...noPressure, throttled: true, reserveBytes: 64 * MiB } });
+  assert.deepEqual((await writeNew()).links.sort(), ["1>2", "1>3"]);
 });
 
 test("a holder that has not yet learnt of the feature level only delays the write", async () => {

@@ -18,6 +18,7 @@ import {
 } from "../../chunk/puts-messages.ts";
 import { isInWritePath } from "../../cluster/placement/bypass.ts";
 import { shareMachine } from "../../cluster/placement/machines.ts";
+import { paceOf } from "../../cluster/space/brick-space.ts";
 import type { CallReply } from "../../rpc/calls.ts";
 import { hasFeature } from "../../rpc/feature-level.ts";
 import type { BrickNumber } from "../../sizes.ts";
@@ -124,6 +125,8 @@ export class PutSender {
     const { health, platform, self } = this.#context;
     const state = this.#context.state();
     if (!hasFeature(state, "passedOnCopies") || shareMachine(state, self, brick)) return false;
+    // A chunk that such a brick holds back could not be told from one that was lost on the way.
+    if (paceOf(state.bricks[brick]) === "throttled") return false;
     const nowMs = platform.clock.nowMs();
     const isInDoubt = health.isSlow(brick, nowMs) || nowMs < (this.#directUntilMs.get(brick) ?? 0);
     return isInWritePath(state.bricks[brick]) && !isInDoubt;
