@@ -132,7 +132,7 @@ test("chunks written to a draining brick after its shard was scanned are moved t
   const { gcEpoch } = cluster.state;
   const hints = [{ generation, grain, key, owner, holders }];
   const { promise, resolve } = Promise.withResolvers<void>();
-  assert.ok(proposeHints(replica, { branch, hints }, gcEpoch, resolve));
+  assert.ok(proposeHints(replica, { branch, hints, hasAnswered: () => true }, gcEpoch, resolve));
   await cluster.world.complete(promise);
   assert.ok(!isRepairIdle(cluster) && !hasTwoCopies(cluster));
   await cluster.until(() => isRepairIdle(cluster), 300_000);
