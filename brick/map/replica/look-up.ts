@@ -48,9 +48,10 @@ export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupRe
     if (first.grains.size > 0) return first;
     return { ...first, coveredCount: nextRecorded(replica, request, origins) - request.firstGrain };
   }
-  const page = firstPage(readPresent(replica, request, origins), request);
+  const grains = readPresent(replica, request, origins);
   // Only a copy asks for a version. It lists holders that are down, without asking them.
-  if (request.stateVersionMin) applyPendingHints(replica, page.grains, [request, ...origins]);
+  if (request.stateVersionMin) applyPendingHints(replica, grains, [request, ...origins]);
+  const page = firstPage(grains, request);
   const unmapped = unmappedIn(replica, { ...request, grainCount: page.coveredCount }, origins);
   return { ...found, ...page, ...(unmapped.length > 0 && { unmapped }) };
 }
