@@ -482,7 +482,9 @@ export class Leadership {
     const drained = drainedBricks(this.#tracker, state, this.#nowMs());
     const change = planVoters(state, raft.members(), drained);
     if (change?.type === "demote" && change.brick === this.#deps.self.brick) {
-      const to = raft.members().voters.find((voter) => voter !== change.brick);
+      // A transfer halts commands, and one to a brick that is down would be repeated for ever.
+      const heard = heardBricks(this.#tracker, state, this.#nowMs());
+      const to = raft.members().voters.find((voter) => voter !== change.brick && heard.has(voter));
       if (to !== undefined) raft.transferLeadership(to);
     } else if (change !== null) await raft.change(change);
     for (const command of voterCommands(this.#deps.state(), raft.members())) {

@@ -49,6 +49,8 @@ const pin = ({ cluster }: Scene, brick: BrickNumber) =>
 /** All that make a new entry from a record's holders. */
 const proposers: Record<string, (scene: Scene) => Promise<unknown>> = {
   "a pinned copy": (scene) => pin(scene, scene.standIn),
+  "a drain": ({ cluster, primary }) =>
+    cluster.api("POST /v1/bricks/{number}/drain", { number: primary }),
   "a further copy": ({ cluster }) =>
     cluster.submit({ type: "protectVolume", name: volumeName, copies: 3 }),
   "a round of marks": ({ cluster }) => {
