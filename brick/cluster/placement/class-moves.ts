@@ -16,10 +16,12 @@ import { awayBricks } from "./fair-share.ts";
 
 /** Flash begins to shed below this part of what it then wins back, so that moves are rare. */
 const beginPart = 3 / 4;
+/** A move may find nothing to shed. The next one waits until this part of the headroom is used. */
+const stepPart = 1 / 8;
 
 /**
- * The part of its headroom for which flash sheds data with this preference. Data that nobody wants
- * on spinning disks leave only flash that is short of space. So an upgrade moves none for headroom.
+ * The part of its headroom for which flash sheds data with this preference. Data that do not prefer
+ * spinning disks stay until the flash is nearly full, so that an upgrade moves none.
  */
 export function shedPartOf(deviceClass: DeviceClass | undefined): number {
   return deviceClass === "hdd" ? 1 : 1 / 3;
@@ -30,11 +32,15 @@ export function shedPartIn(state: ClusterState): number {
   return shedPartOf(keptVolumes(state).find((it) => it.deviceClass === "hdd")?.deviceClass);
 }
 
-export function mustShed(state: ClusterState, brick: BrickRecord): boolean {
+/** Whether a move is to begin at `brick`, whose last report was `before`. */
+export function mustShed(state: ClusterState, brick: BrickRecord, before: BrickRecord): boolean {
   if (!lacksHeadroom(state, brick)) return false;
   // A small brick is short of space, and turns small writes away, before it reaches `beginPart`.
-  const part = mayTake(brick, "inline") ? beginPart : 1;
-  return lacksHeadroom(state, brick, part * shedPartIn(state));
+  if (!mayTake(brick, "inline")) return lacksHeadroom(state, brick, shedPartIn(state));
+  const stepShare = stepPart * headroomShareOf(state, brick);
+  const stepsLeftOn = (record: BrickRecord) => Math.floor(slackShareOf(record) / stepShare);
+  if (stepsLeftOn(brick) >= stepsLeftOn(before)) return false;
+  return lacksHeadroom(state, brick, beginPart * shedPartIn(state));
 }
 
 /**

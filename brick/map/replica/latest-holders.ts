@@ -2,7 +2,7 @@ import type { OwnedKey } from "../../chunk/owner.ts";
 import type { BrickNumber } from "../../sizes.ts";
 import { type Extent, rehint } from "../table/grain.ts";
 import type { GrainKey } from "../table/map-table-keys.ts";
-import { partsOf } from "../table/stored-parts.ts";
+import { fragmentIndexOf } from "../table/stored-parts.ts";
 import type { Replica } from "./replica-state.ts";
 
 /**
@@ -39,8 +39,11 @@ export function mayListUnasked(
   const { extents = [] } = table.get("base", shard, metadata.incarnation, record) ?? {};
   const isSame = ({ branch, grain, generation }: GrainKey) =>
     branch === record.branch && grain === record.grain && generation === record.generation;
-  const parts = withPendingHints(replica, extents, isSame)
-    .flatMap(partsOf)
-    .filter((part) => part.owner === owner && part.key.equals(key));
-  return parts.length === 0 || parts.some(({ holders }) => holders.includes(brick));
+  const listed = withPendingHints(replica, extents, isSame).flatMap((extent) => {
+    if (extent.owner !== owner) return [];
+    if (!extent.dataFragments) return extent.key.equals(key) ? extent.holders.includes(brick) : [];
+    const index = fragmentIndexOf(extent, key);
+    return index === null ? [] : extent.holders[index] === brick;
+  });
+  return listed.length === 0 || listed.includes(true);
 }

@@ -49,7 +49,7 @@ export function lookUp(replica: Replica, request: MapLookupRequest): MapLookupRe
     return { ...first, coveredCount: nextRecorded(replica, request, origins) - request.firstGrain };
   }
   const grains = readPresent(replica, request, origins);
-  // Only a copy asks for a version. It lists holders that are down, without asking them.
+  // Only a host's copy command sets `stateVersionMin`. It lists holders that are down, unasked.
   if (request.stateVersionMin) applyPendingHints(replica, grains, [request, ...origins]);
   const page = firstPage(grains, request);
   const unmapped = unmappedIn(replica, { ...request, grainCount: page.coveredCount }, origins);

@@ -95,7 +95,7 @@ export function proposeMerged(
 interface Hints {
   readonly branch: number;
   readonly hints: readonly Hint[];
-  /** Whether the brick has confirmed its copy. The default fits marks, which ask steady bricks. */
+  /** Whether the brick has confirmed its copy. By default, each steady brick has. */
   readonly hasAnswered?: (hint: Hint, brick: BrickNumber) => boolean;
 }
 

@@ -109,7 +109,7 @@ export class ChunkMover {
 
   /** False if some moves have been put off. They are planned anew, as the map may change. */
   async #moveBatch<Planned extends Move>(
-    { replica, noteError }: Page,
+    { replica, noteError, mayGoOn }: Page,
     moves: readonly Planned[],
     work: MoveWork<Planned>,
   ): Promise<boolean> {
@@ -122,7 +122,9 @@ export class ChunkMover {
         (target, some) => this.#copy(target, some, work.urgency, gcEpoch),
       );
     const isRebuild = work.urgency === "repair" && moves.some(({ to }) => to.targets.length > 0);
-    const copies = await (isRebuild ? this.#gate.run(copy) : copy());
+    let copies = await (isRebuild ? this.#gate.run(copy) : copy());
+    // Planning the page anew would repeat its failed moves, and later pages might never be reached.
+    while (copies === null && mayGoOn()) copies = await this.#gate.run(copy);
     if (copies === null) return false;
     const targetsWith = (move: Move, ...wanted: CopyOutcome[]) =>
       move.to.targets.filter((target) => wanted.includes(copies.get(move)!.get(target)!));

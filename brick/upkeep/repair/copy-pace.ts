@@ -117,7 +117,7 @@ export class CopyPace {
       this.#sizeShare = Math.max(stepBytesMin / pace.stepBytesMax, this.#sizeShare / 2);
       const isHalfOnTime = bytesMax > stepBytesMin && (sinceMs + nowMs) / 2 <= dueMs;
       if (phase === "fetch" && isHalfOnTime) return;
-      // The step itself has taken no more than this. Beyond it, it has waited behind hosts.
+      // Time beyond `allowedMs` was spent waiting behind hosts, and earns no rest.
       unpaidMs = Math.min(unpaidMs, pace.allowedMs[phase]);
     }
     this.restEndMs = Math.max(this.restEndMs, nowMs + this.#share.book(unpaidMs, 0, pace.partMin));

@@ -52,7 +52,7 @@ export function withShedding(state: ClusterState, before: BrickRecord): ClusterS
   for (const brick of Object.values(bricks)) {
     // Flash that turns small writes away grows no more, so only other bricks show that they come.
     const isPressed = brick === reported || (obeysReleases(brick) && !mayTake(brick, "inline"));
-    if (isPressed && mustShed(state, brick))
+    if (isPressed && mustShed(state, brick, brick === reported ? before : brick))
       bricks[brick.number] = { classMove: state.version, ...brick };
   }
   return { ...state, bricks };

@@ -319,6 +319,20 @@ test("after an upgrade, flash that only lacks headroom keeps its data, though ho
   assert.equal(movedBytes(cluster), 0);
 });
 
+test("flash that has nothing to shed does not begin a move with each report", async () => {
+  const { cluster, ballast } = await upgradedWith(27 * MiB);
+  await cluster.volume("cold", { deviceClass: "hdd" });
+  const begun = new Set<number | undefined>();
+  for (let grain = 1024; grain < 1024 + 160; grain += 1) {
+    await writeSmall(cluster, ballast, grain, 1);
+    await cluster.run(200);
+    begun.add(cluster.state.bricks[1]!.classMove);
+  }
+  begun.delete(undefined);
+  assert.ok(lacksHeadroom(cluster.state, cluster.state.bricks[1]!, 3 / 4));
+  assert.ok(begun.size <= 2, `${begun.size} moves`);
+});
+
 test("flash that was too full for small writes before an upgrade sheds once hosts write", async () => {
   const { cluster, ballast } = await upgradedWith(50 * MiB);
   const isClosed = () => flashOf(cluster).some((it) => lacksHeadroom(cluster.state, it, 1 / 4));
