@@ -1,8 +1,9 @@
 import { Branches } from "../../../brick/cluster/branches.ts";
-import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
+import { type ClusterState, replicasOf } from "../../../brick/cluster/cluster-state.ts";
 import { mayPinCatchUp, pinsOfShard } from "../../../brick/cluster/placement/pins.ts";
 import { pinsOfRecord, redundancyOf } from "../../../brick/cluster/placement/redundancy.ts";
 import { chunksOf } from "../../../brick/map/messages/entry.ts";
+import { isUpToDate } from "../../../brick/map/replica/look-up.ts";
 import { readPartOf } from "../../../brick/map/replica/needed-records.ts";
 import { isComplete } from "../../../brick/map/replica/replica.ts";
 import type { Replica } from "../../../brick/map/replica/replica-state.ts";
@@ -139,10 +140,18 @@ export function missingOnPin(cluster: SimCluster): string | null {
   return lackOfPrimaries(cluster);
 }
 
-/** Whether any address map record, committed or not, refers to the chunk. */
+/**
+ * Whether any address map record, committed or not, refers to the chunk. A replica that an
+ * up-to-date primary has left behind does not count: nobody will read its records again.
+ */
 export function isNamed(cluster: SimCluster, key: Buffer): boolean {
-  for (const { map } of cluster.nodes.values()) {
+  const nodes = [...cluster.nodes.values()];
+  const leading = nodes.flatMap(({ map }) => [...map.replicas()].filter(isUpToDate));
+  for (const { map, number } of nodes) {
     for (const { shard, metadata, pending } of map.replicas()) {
+      const views = leading.flatMap((it) => (it.shard === shard ? it.view! : []));
+      const newest = views.sort((a, b) => b.view - a.view)[0];
+      if (newest !== undefined && !replicasOf(newest).includes(number)) continue;
       for (const entry of pending.values()) {
         if (chunksOf(entry).some((chunk) => chunk.key.equals(key))) return true;
       }
