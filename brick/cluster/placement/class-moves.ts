@@ -14,9 +14,9 @@ import { awayBricks } from "./fair-share.ts";
  * done, and the leader ends those that all have done.
  */
 
-/** Flash begins to shed below this part of what it then wins back, so that moves are rare. */
+/** Shedding begins when free space falls below this part of its goal. The gap keeps moves rare. */
 const beginPart = 3 / 4;
-/** A move may find nothing to shed. The next one waits until this part of the headroom is used. */
+/** A move may find nothing to shed. The next waits until hosts use this much more headroom. */
 const stepPart = 1 / 8;
 
 /**
@@ -29,7 +29,8 @@ export function shedPartOf(deviceClass: DeviceClass | undefined): number {
 
 /** The largest `shedPartOf` that any volume has. */
 export function shedPartIn(state: ClusterState): number {
-  return shedPartOf(keptVolumes(state).find((it) => it.deviceClass === "hdd")?.deviceClass);
+  const isHddPreferred = keptVolumes(state).some((it) => it.deviceClass === "hdd");
+  return shedPartOf(isHddPreferred ? "hdd" : undefined);
 }
 
 /** Whether a move is to begin at `brick`, whose last report was `before`. */
