@@ -13,6 +13,7 @@ import {
 import { fanOut, pageCounts } from "./digest.ts";
 import { inParallel, PackReader } from "./pack-reader.ts";
 import { decodePlace, Entries, type Entry, isZero, pageBytes, pageHash } from "./page.ts";
+import type { RecordCache } from "./record-cache.ts";
 import {
   decodeList,
   isClearOf,
@@ -25,6 +26,7 @@ import {
   type BackupStore,
   DamagedObjectError,
   ObjectVersionError,
+  type StoredObject,
   StoreError,
 } from "./store/backup-store.ts";
 import { type SealDeps, SealedStore } from "./store/sealed-store.ts";
@@ -71,6 +73,11 @@ export interface Published {
   readonly doubtful: readonly string[];
 }
 
+interface RepositoryDeps extends SealDeps {
+  /** Without a cache, each listing reads all records. */
+  openRecords?(): Promise<RecordCache | undefined>;
+}
+
 /** A folder, bucket or group of backup servers that holds backups of any number of clusters. */
 export class Repository {
   /** The store, through which only authentic objects can be read, listed and deleted. */
@@ -79,10 +86,10 @@ export class Repository {
   readonly pages: PackReader;
   /** The raw store, for the files that need no key. */
   readonly store: BackupStore;
-  readonly #deps: SealDeps;
+  readonly #deps: RepositoryDeps;
 
   /** Does not contact the store. Throws a StoreError if the recovery key is mistyped. */
-  constructor(store: BackupStore, deps: SealDeps) {
+  constructor(store: BackupStore, deps: RepositoryDeps) {
     this.store = store;
     this.#deps = deps;
     this.objects = new SealedStore(store, deps);
@@ -94,7 +101,7 @@ export class Repository {
    * Rejects with a StoreError ("wrong") unless the store has a repository with this key. A backup
    * proves that as well as `repository.json` does, so a store gains nothing by changing that file.
    */
-  static async open(store: BackupStore, deps: SealDeps): Promise<Repository> {
+  static async open(store: BackupStore, deps: RepositoryDeps): Promise<Repository> {
     const repository = new Repository(store, deps);
     await repository.#requirePresent();
     return repository;
@@ -128,14 +135,20 @@ export class Repository {
 
   // Backups.
 
-  /** The complete backups, in order of their names; a damaged record is null. */
+  /** Reads the complete backups from the store, in order of their names. */
   async backups(isWanted = (_name: string) => true): Promise<ListedBackup[]> {
     return this.#records((await this.namesIn(backupsFolder)).filter(isWanted));
   }
 
-  /** Like `backups`, but a record of an unknown version is no error. Base no deletion on it. */
-  async backupsOfAnyVersion(): Promise<ListedBackup[]> {
-    const found = await this.#readAll(await this.namesIn(backupsFolder), (bytes) => {
+  /** Like `backups`, but it reads only the records that the cache lacks. */
+  async cachedBackups(isWanted = (_name: string) => true): Promise<ListedBackup[]> {
+    const found = await this.#readCached(isWanted, decodeBackup);
+    return found.map(({ name, value }) => ({ name, record: value }));
+  }
+
+  /** Like `cachedBackups`, but an unknown version is no error. Base no deletion on it. */
+  async backupsOfAnyVersion(isWanted = (_name: string) => true): Promise<ListedBackup[]> {
+    const found = await this.#readCached(isWanted, (bytes) => {
       try {
         return { record: decodeBackup(bytes) };
       } catch (error) {
@@ -146,14 +159,45 @@ export class Repository {
     return found.map(({ name, value }) => ({ name, record: null, ...value }));
   }
 
+  /** Lets the next listing read all other records again, so that it shows their damage. */
+  async trustOnly(backups: readonly ListedBackup[]): Promise<void> {
+    const names = backups.filter(({ record }) => record !== null).map(({ name }) => name);
+    (await this.#deps.openRecords?.())?.keepOnly(new Set(names));
+  }
+
+  async #readCached<Value>(
+    isWanted: (name: string) => boolean,
+    decode: (bytes: Buffer) => Value | null,
+  ) {
+    const cache = await this.#deps.openRecords?.();
+    const listed = await this.#listing(backupsFolder);
+    cache?.keepOnly(new Set(listed.keys()));
+    return this.#readAll([...listed.keys()].filter(isWanted), decode, async (name) => {
+      const object = listed.get(name);
+      const known = object && cache?.get(object);
+      if (known) return known;
+      const bytes = await this.#read(name);
+      if (object && bytes) cache?.put(object, bytes);
+      return bytes;
+    });
+  }
+
   async namesIn(prefix: string): Promise<string[]> {
-    // A set, because a store may list a name more than once.
-    const names = new Set<string>();
-    for await (const { name } of this.objects.list(prefix)) names.add(name);
-    if (!prefix.startsWith(backupsFolder) && prefix !== locksFolder) return [...names];
+    return [...(await this.#listing(prefix)).keys()];
+  }
+
+  /** A map, because a store may list a name more than once. A hidden object is null. */
+  async #listing(prefix: string): Promise<Map<string, StoredObject | null>> {
+    const listed = new Map<string, StoredObject | null>();
+    for await (const object of this.objects.list(prefix)) listed.set(object.name, object);
+    if (!prefix.startsWith(backupsFolder) && prefix !== locksFolder) return listed;
     // END deletes all versions. So somebody else has hidden a backup or lock that has any left.
-    for await (const { name } of this.objects.listVersions(prefix)) names.add(name);
-    return [...names].sort();
+    for await (const { name } of this.objects.listVersions(prefix)) listed.getOrInsert(name, null);
+    return new Map([...listed].sort(([a], [b]) => (a < b ? -1 : 1)));
+  }
+
+  async #read(name: string): Promise<Buffer | undefined> {
+    return (await this.objects.get(name))?.bytes;
   }
 
   async #records(names: readonly string[]): Promise<ListedBackup[]> {
@@ -165,12 +209,13 @@ export class Repository {
   async #readAll<Value>(
     names: readonly string[],
     decode: (bytes: Buffer) => Value | null,
+    read = (name: string) => this.#read(name),
   ): Promise<{ name: string; value: Value | null }[]> {
     const found = new Map<string, Value | null>();
     await inParallel(names, async (name) => {
       try {
-        const object = await this.objects.get(name);
-        if (object !== null) found.set(name, decode(object.bytes));
+        const bytes = await read(name);
+        if (bytes !== undefined) found.set(name, decode(bytes));
       } catch (error) {
         if (!(error instanceof DamagedObjectError)) throw error;
         found.set(name, null);

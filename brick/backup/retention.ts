@@ -27,7 +27,7 @@ export async function listBackups(
   earlier: readonly NamedBackup[] = [],
 ): Promise<NamedBackup[]> {
   const names = new Set(earlier.map(({ name }) => name));
-  const others = await repository.backups((name) => !names.has(name));
+  const others = await repository.cachedBackups((name) => !names.has(name));
   return [...earlier, ...others]
     .flatMap(({ name, record }) => (record === null ? [] : [{ name, record }]))
     .sort((a, b) => b.record.snapshot.takenMs - a.record.snapshot.takenMs);

@@ -9,6 +9,7 @@ import { sampledDataBytes } from "../data-sample.ts";
 import { describeBackups, type FoundBackup, foundBackups } from "../found-backup.ts";
 import { KnownBlocks } from "../known-blocks.ts";
 import { prune, pruneNow } from "../prune.ts";
+import { RecordCache } from "../record-cache.ts";
 import { DamagedBackupError, Repository, unlessDamagedBackup } from "../repository.ts";
 import { type Guide, readRepositoryFile, writeRepositoryFile } from "../repository-file.ts";
 import {
@@ -201,6 +202,7 @@ export class LocalWorker implements BackupWorker {
     const notedCount = this.#damageCounts.get(placeKey(access));
     const verified = await this.#with(access, async (repository) => {
       const { readBytes, ...found } = await verifyBackups(repository, share, turn, random);
+      await repository.trustOnly(found.checked);
       const checked = await describeBackups(repository, found.checked);
       const ids = new Set(found.damaged.map(backupIdOf));
       return { readBytes, checked, damaged: checked.filter(({ backup }) => ids.has(backup)) };
@@ -214,11 +216,11 @@ export class LocalWorker implements BackupWorker {
   run(access: RepositoryAccess, run: BackupRun): Promise<BackupRunDone> {
     const backUp = async (repository: Repository) => {
       await this.#deps.openStore(access).claim?.(true);
-      const known = await this.#openKnown(access);
+      const known = new KnownBlocks(...(await this.#openCache(access)));
       const backups: MadeBackup[] = [];
       let sentBytes = 0;
       const listedMs = this.#deps.clock.nowMs();
-      // The volumes share the list, because it reads every record, and a run may have 64 volumes.
+      // The volumes share the list, because it has every record, and a run may have 64 volumes.
       const opened = { repository, known, listed: await listBackups(repository), listedMs };
       for (const volume of run.volumes) {
         const before = sentBytes;
@@ -236,10 +238,10 @@ export class LocalWorker implements BackupWorker {
   }
 
   /** A copy of a repository has the same key, so the cache's name depends on the address, too. */
-  async #openKnown(access: RepositoryAccess): Promise<KnownBlocks> {
+  async #openCache(access: RepositoryAccess): Promise<[cache: Kv, secret: Buffer]> {
     const secret = keyFor(access.identity, "cache");
     const name = blake3([secret, Buffer.from(placeKey(access))]).toString("hex", 0, 16);
-    return new KnownBlocks(await this.#deps.openCache(name), secret);
+    return [await this.#deps.openCache(name), secret];
   }
 
   async #writing<Result>(access: RepositoryAccess, isPrune: boolean, act: () => Promise<Result>) {
@@ -384,9 +386,15 @@ export class LocalWorker implements BackupWorker {
   ): Promise<Result> {
     const { clock, random } = this.#deps;
     const onDamage = (what: string) => this.#note(access, "damage", what);
+    // A brick whose disk is full works without the cache.
+    const openRecords = () =>
+      this.#openCache(access).then(
+        (opened) => new RecordCache(...opened),
+        () => undefined,
+      );
     return this.#using(access, (store) => {
       const paced = rateBytes === 0 ? store : new PacedStore(store, rateBytes, clock);
-      return Repository.open(paced, { ...access, random, onDamage }).then(act);
+      return Repository.open(paced, { ...access, random, onDamage, openRecords }).then(act);
     });
   }
 

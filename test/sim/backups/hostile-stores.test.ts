@@ -441,16 +441,20 @@ test("a store's wrong date does not make a restore lock its backup for centuries
 
 test("a store cannot choose the labels of a restored volume, even without encryption", async () => {
   const { cluster, store, first, list } = await beginCopied(false);
-  const [, { bytes }] = [...store.objects].find(([name]) => name.startsWith("backups/"))!;
-  bytes.write("lead", bytes.indexOf("gold"));
-  assert.deepEqual(
-    (await list()).map(({ labels }) => labels),
-    [undefined],
-  );
-  assert.match(
-    await cluster.refusal("POST /v1/backups/{backup}/restore", { ...first, as: "back" }),
-    /damaged/,
-  );
+  const [, record] = [...store.objects].find(([name]) => name.startsWith("backups/"))!;
+  record.bytes.write("lead", record.bytes.indexOf("gold"));
+  // While the store hides the change behind the old date, the brick lists its authentic copy.
+  for (const shown of [{ tier: "gold" }, undefined]) {
+    assert.deepEqual(
+      (await list()).map(({ labels }) => labels),
+      [shown],
+    );
+    assert.match(
+      await cluster.refusal("POST /v1/backups/{backup}/restore", { ...first, as: "back" }),
+      /damaged/,
+    );
+    record.storedMs += 1;
+  }
 });
 
 test("a restore whose record vanishes seldom asks for it, and resumes once it is back", async (t) => {
@@ -479,7 +483,7 @@ test("the warning about a store outlives a restart, until a full verification is
   await write(site);
   await backUp(site);
   const [name, sound] = [...objects].find(([name]) => name.startsWith("backups/"))!;
-  objects.set(name, { ...sound, bytes: Buffer.alloc(sound.bytes.length) });
+  objects.set(name, { ...sound, bytes: Buffer.alloc(sound.bytes.length), storedMs: 1 });
   await site.cluster.api("GET /v1/backups", { repository: "r0" });
   objects.set(name, sound);
   assert.match(await problemsOf(site), /repository_altered/);
