@@ -23,7 +23,7 @@ export interface GivenTime {
 }
 
 const timeForm =
-  /^(\d{4}-\d{2}-\d{2})(?:[ T](\d{2}:\d{2})(?:(:\d{2})(?:[.,](\d{1,9}))?)? ?(Z|UTC|[+-]\d{2}:?\d{2})?)?$/;
+  /^(\d{4}-\d{2}-\d{2})(?:[ T](\d{1,2}:\d{2})(?:(:\d{2})(?:[.,](\d{1,9}))?)? ?(Z|UTC|[+-]\d{2}:?\d{2})?)?$/;
 
 /**
  * Parses RFC 3339, also with a space for the T, and without seconds, time or zone. Returns null
@@ -36,7 +36,7 @@ export function readTime(text: string): GivenTime | null {
   if (Number.isNaN(dayMs) || !new Date(dayMs).toISOString().startsWith(date!)) return null;
   const offset = zone === "UTC" ? "Z" : zone.replace(/(\d{2})(\d{2})$/, "$1:$2");
   const millis = (fraction ?? "").padEnd(3, "0").slice(0, 3);
-  const ms = Date.parse(`${date}T${time}${seconds}.${millis}${offset}`);
+  const ms = Date.parse(`${date}T${time.padStart(5, "0")}${seconds}.${millis}${offset}`);
   if (!wallTime.safeParse(ms).success) return null;
   return { ms, lastMs: fraction === undefined ? ms + 999 : ms, hasZone: zone !== "" };
 }

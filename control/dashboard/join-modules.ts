@@ -1,10 +1,12 @@
 import { posix } from "node:path";
 
-/** The only bundled modules from outside page/, relative to it. They must import only types. */
+/** The only bundled modules from outside page/. They import only types and each other. */
 export const sharedModules = [
   "../../../brick/cluster/records/request-labels.ts",
   "../../api/client/api-call.ts",
   "../../api/hosts/multipath-config.ts",
+  "../../input/read-number.ts",
+  "../../input/read-size.ts",
   "../../state/limits/default-share.ts",
 ];
 

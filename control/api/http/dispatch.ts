@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import { includesRole } from "../../../brick/cluster/records/accounts.ts";
 import { printable } from "../../../brick/printable.ts";
+import { parseWithChoices } from "../../input/read-choice.ts";
 import { wrongValuesText } from "../../state/wrong-values.ts";
 import type { Admin, Caller } from "../admin/admin.ts";
 import { outwaiting, Refusal, replyOf } from "../admin/refusal.ts";
@@ -189,7 +190,7 @@ function checkedInput({ name, route, inPath }: Found, { method, query, body }: H
     throw new Refusal("invalid", "dryRun must be true or false");
   }
   const whole = { ...given, ...parsedTexts(shape, inPath) };
-  const checked = route.input.safeParse(whole);
+  const checked = parseWithChoices(route.input, whole);
   if (!checked.success) {
     throw new Refusal("invalid", wrongValuesText(checked.error, whole, hiddenFields));
   }

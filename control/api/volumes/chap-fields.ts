@@ -10,7 +10,7 @@ import { makeChapSecret, sealedChap, chapSecret as secret } from "../chap-secret
 
 /** Accepts upper case, as the command line does, because iSCSI names are case-insensitive. */
 export const hostName = z.preprocess(
-  (given) => (typeof given === "string" ? (canonicalName(given) ?? given) : given),
+  (given) => (typeof given === "string" ? (canonicalName(given.trim()) ?? given) : given),
   initiatorName,
 );
 

@@ -348,7 +348,7 @@ export const volumeRoutes = {
     input: z.object({
       name,
       to: about(
-        z.union([z.enum(["everyone", "loopback"]), initiatorName]),
+        z.union([z.enum(["everyone", "loopback"]), hostName]),
         "a host's iSCSI name; everyone; or loopback: root and the brick's user, at portals on loopback",
       ),
       lun: about(
@@ -408,7 +408,7 @@ export const volumeRoutes = {
     input: z.object({
       name,
       to: about(
-        z.union([z.literal("everyone"), initiatorName]),
+        z.union([z.literal("everyone"), hostName]),
         "a host's iSCSI name, or everyone",
       ),
       ifAccessVersion,
@@ -422,7 +422,7 @@ export const volumeRoutes = {
     role: "operator",
     forProjects: true,
     commands: ["volume forget-host"],
-    input: z.object({ name, host: about(initiatorName, "the host's iSCSI name") }),
+    input: z.object({ name, host: about(hostName, "the host's iSCSI name") }),
     reply: z.object({
       name,
       host: initiatorName,

@@ -152,7 +152,7 @@ test("bricks and volumes take a device class in any case, and refuse an empty on
 test("a rate may end in /s, and a share must be a percentage", () => {
   assert.equal(parseOption("--rate", "20MiB/s", rateSchema), 20 * 2 ** 20);
   assert.equal(parseOption("--rate", "20MiB", rateSchema), 20 * 2 ** 20);
-  assert.throws(() => parseOption("--rate", "fast", rateSchema), /--rate "fast" is not a size/);
+  assert.throws(() => parseOption("--rate", "fast", rateSchema), /--rate "fast" is not a rate/);
   assert.equal(parseOption("--read", "5%", shareSchema), 0.05);
   assert.equal(parseOption("--read", "100%", shareSchema), 1);
   for (const text of ["0%", "101%"]) {

@@ -18,7 +18,10 @@ import {
   parseAddress,
   readAddress,
 } from "../../../brick/rpc/address.ts";
-import { GiB, KiB, MiB, TiB, volumeBytesMax, volumeBytesStep } from "../../../brick/sizes.ts";
+import { MiB, volumeBytesMax, volumeBytesStep } from "../../../brick/sizes.ts";
+import { parseWithChoices } from "../../../control/input/read-choice.ts";
+import { type Reading, readMultiple } from "../../../control/input/read-number.ts";
+import { readRate, readSize } from "../../../control/input/read-size.ts";
 import { lunMax } from "../../../control/state/hosts/access-schema.ts";
 import {
   address,
@@ -41,73 +44,38 @@ export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-const sizeUnits: Readonly<Record<string, number>> = {
-  "": 1,
-  B: 1,
-  KIB: KiB,
-  MIB: MiB,
-  GIB: GiB,
-  TIB: TiB,
-  PIB: 1024 * TiB,
-  // As Kubernetes writes them.
-  KI: KiB,
-  MI: MiB,
-  GI: GiB,
-  TI: TiB,
-  K: KiB,
-  M: MiB,
-  G: GiB,
-  T: TiB,
-  P: 1024 * TiB,
-  KB: 1e3,
-  MB: 1e6,
-  GB: 1e9,
-  TB: 1e12,
-  PB: 1e15,
-};
-
-/** Parses a size: "1TiB", "512 MiB", "1.5GiB", "1048576". K, M, G, T, P are powers of 1024. */
-export const sizeSchema = z.string().transform((text, context) => {
-  const match = /^(\d+(?:\.\d+)?)\s*([A-Za-z]*)$/.exec(text.trim());
-  const unit = match === null ? undefined : sizeUnits[match[2]!.toUpperCase()];
-  const bytes = match === null || unit === undefined ? Number.NaN : Number(match[1]) * unit;
-  if (bytes > volumeBytesMax) {
-    context.addIssue({
-      code: "custom",
-      message: `is above the largest size, ${sizeText(volumeBytesMax)}`,
-    });
+/** Makes the schema of an option from a reader of control/input/. */
+export function schemaOf<Value>(read: (text: string) => Reading<Value>) {
+  return z.string().transform((text, context) => {
+    const reading = read(text);
+    if (reading.fault === undefined) return reading.value;
+    context.addIssue({ code: "custom", message: reading.fault });
     return z.NEVER;
-  }
-  if (!(bytes >= 1)) {
-    context.addIssue({
-      code: "custom",
-      message: `is not a size: write a number and a unit, as in 512MiB, 64GiB or 1TiB`,
-    });
-    return z.NEVER;
-  }
-  return Math.round(bytes);
-});
+  });
+}
 
-/** Parses a rate in bytes per second: "20MiB" or "20MiB/s". */
-export const rateSchema = z
-  .string()
-  .transform((text) => text.replace(/\/s$/, ""))
-  .pipe(sizeSchema);
+const bytesSchema = z
+  .number()
+  .max(volumeBytesMax, `is above the largest size, ${sizeText(volumeBytesMax)}`);
+
+/** Parses a size: "1TiB", "512 MiB", "1.5GiB", "1048576". */
+export const sizeSchema = schemaOf(readSize).pipe(bytesSchema);
+
+/** Parses a rate in bytes per second: "20MiB", "20MiB/s" or "100Mbit". */
+export const rateSchema = schemaOf(readRate).pipe(bytesSchema);
+
+/** Whether an option has a word, such as "none", in place of a value. */
+export function isWord(given: string | undefined, word: string): boolean {
+  return given?.trim().toLowerCase() === word;
+}
 
 /** Limits on IOPS and bandwidth. "none" becomes 0. */
-export const iopsLimitSchema = z
-  .string()
-  .regex(/^(?:\d+|none)$/, "is not a whole number, or none")
-  .transform((text) => (text === "none" ? 0 : Number(text)))
-  .pipe(iopsLimit);
-export const bandwidthLimitSchema = z
-  .string()
-  .transform((text, context) => {
-    const rate = rateSchema.safeParse(text);
-    if (text !== "none" && !rate.success) context.addIssue(rate.error.issues[0]!.message);
-    return rate.data ?? 0;
-  })
-  .pipe(bandwidthLimit);
+export const iopsLimitSchema = schemaOf((text) =>
+  isWord(text, "none") ? { value: 0 } : readMultiple(text, 1, "is not a whole number, or none"),
+).pipe(iopsLimit);
+export const bandwidthLimitSchema = schemaOf((text) =>
+  isWord(text, "none") ? { value: 0 } : readRate(text),
+).pipe(bandwidthLimit);
 
 /** Parses a percentage into a fraction: "5%" becomes 0.05. */
 export const shareSchema = z
@@ -207,7 +175,7 @@ export const reachedAddressSchema = reachedEndpointSchema.transform(addressText)
 
 /** Parses an iSCSI initiator name into the canonical form that the cluster compares. */
 export const initiatorNameSchema = z.string().transform((text, context) => {
-  const name = canonicalName(text);
+  const name = canonicalName(text.trim());
   if (name !== undefined) return name;
   context.addIssue({
     code: "custom",
@@ -233,6 +201,7 @@ export function volumeSpecOption(
 export function wholeNumberSchema(min: number, max: number) {
   return z
     .string()
+    .trim()
     .regex(/^\d{1,9}$/, `is not a whole number from ${min} to ${max}`)
     .transform(Number)
     .refine((value) => value >= min && value <= max, `must be from ${min} to ${max}`);
@@ -262,15 +231,15 @@ export const tokenUsesSchema = wholeNumberSchema(1, joinTokenUsesMax);
 export const switchSchema = z
   .enum(["on", "off"], { error: "must be on or off" })
   .transform((value) => value === "on");
-export const deviceClassSchema = z
-  .string()
-  .toLowerCase()
-  .pipe(z.enum([...deviceClasses, "auto"], "must be ssd (any flash), hdd or auto"));
+export const deviceClassSchema = z.enum(
+  [...deviceClasses, "auto"],
+  "must be ssd (any flash), hdd or auto",
+);
 export const lunSchema = wholeNumberSchema(0, lunMax);
 
 /** Parses one option's value; `what` is the option as the user wrote it, such as "--size". */
 export function parseOption<T>(what: string, value: unknown, schema: z.ZodType<T>): T {
-  const result = schema.safeParse(value);
+  const result = parseWithChoices(schema, value);
   if (result.success) return result.data;
   if (value === undefined) throw new UsageError(`${what} is missing`);
   throw new UsageError(`${what} ${JSON.stringify(value)} ${result.error.issues[0]!.message}`);

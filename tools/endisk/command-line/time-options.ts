@@ -4,74 +4,43 @@ import {
   type SchedulePeriod,
   schedulePeriods,
 } from "../../../brick/cluster/records/keep-rule.ts";
-import { readTime, wallTime } from "../../../control/api/read-time.ts";
+import { noDuration, readDuration } from "../../../control/input/read-duration.ts";
 import { keepRule } from "../../../control/state/snapshots/snapshot-schema.ts";
+import { schemaOf } from "./options.ts";
+import { readFutureTime, readPastTime, readTimeFromNow } from "./typed-time.ts";
 
 /** Times, durations and schedules on the command line. */
 
-const unitsMs: Readonly<Record<string, number>> = {
-  s: 1000,
-  m: 60_000,
-  min: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-  w: 7 * 86_400_000,
-};
-const durationPart = /(\d{1,7}) ?(min|[smhdw]) ?/g;
-
-/** Parses a duration such as "90m" or "1 h 30 min". Returns null if the text is not one. */
-function durationMs(text: string): number | null {
-  const parts = [...text.matchAll(durationPart)];
-  if (parts.length === 0 || parts.map(([whole]) => whole).join("") !== text) return null;
-  return parts.reduce((sum, [, count, unit]) => sum + Number(count) * unitsMs[unit!]!, 0);
+function durationSchemaOf(options: { isLong: boolean }) {
+  return schemaOf((text) => readDuration(text, options))
+    .transform(({ ms }) => ms)
+    .refine((ms) => ms > 0, noDuration);
 }
 
-/** Parses a duration such as "10s", "90m" or "2d". */
-export const durationSchema = z.string().transform((text, context) => {
-  const ms = durationMs(text);
-  if (ms !== null && ms > 0) return ms;
-  const message =
-    "is not a duration: write a whole number above 0 and s, m, h, d or w, as in 90m or 2d";
-  context.addIssue({ code: "custom", message });
-  return z.NEVER;
-});
+/** Parses a duration such as "10s", "90m", "1.5h" or "2 days" into milliseconds. */
+export const durationSchema = durationSchemaOf({ isLong: false });
+/** For a duration that may well be months, such as a lock's. It refuses "6m". */
+export const longDurationSchema = durationSchemaOf({ isLong: true });
 
-const timeHint =
-  'is not a time: write "YYYY-MM-DD HH:MM:SS" in local time, with Z behind it for UTC';
+/** Parses a past time: "2026-12-23 21:17:05", "yesterday 14:00", "1 hour ago" or "15m". */
+export const pastTimeSchema = schemaOf((text) => readPastTime(text, Date.now()));
 
-/** Builds a parser for times. It accepts milliseconds since 1970, or text that `read` converts. */
-function timeSchema(relative: string, read: (text: string) => number | undefined) {
-  return z.string().transform((text, context) => {
-    const ms = wallTime.safeParse(/^\d{12,15}$/.test(text) ? Number(text) : read(text));
-    if (ms.success) return ms.data;
-    context.addIssue({ code: "custom", message: `${timeHint}, or ${relative}` });
-    return z.NEVER;
-  });
-}
+/** Parses a future time: "2027-02-01", "tomorrow 9:00", "in 2 weeks" or "7y". */
+export const futureTimeSchema = schemaOf((text) => readFutureTime(text, Date.now()));
 
-/** Parses "15m" or "15m ago". Returns null for any other kind of time. */
+/** How long ago a time such as "15m" or "15m ago" is. Returns null for any other kind of time. */
 export function msAgo(text: string): number | null {
-  return durationMs(text.replace(/ ago$/, ""));
+  const nowMs = Date.now();
+  const { value: ms } = readTimeFromNow(text, nowMs, "past");
+  return ms === undefined ? null : nowMs - ms;
 }
-
-/** Parses a past time: "2026-12-23 21:17:05", "2026-12-23 21:17Z", or "15m" (ago). */
-export const pastTimeSchema = timeSchema("how long ago it was, as in 15m", (text) => {
-  const agoMs = msAgo(text);
-  return agoMs === null ? readTime(text)?.lastMs : Date.now() - agoMs;
-});
-
-/** Parses a future time: "2027-02-01", or "30d" (from now). */
-export const futureTimeSchema = timeSchema("how long from now, as in 30d", (text) => {
-  const inMs = durationMs(text);
-  return inMs === null ? readTime(text)?.ms : Date.now() + inMs;
-});
 
 /** Parses a retention rule such as "hourly=48,daily=14". */
 export const keepSchema = z.string().transform((text, context): KeepRule => {
   const counts: { [Period in SchedulePeriod]?: number } = {};
   let isWellFormed = true;
   for (const part of text.split(",")) {
-    const [, word, count] = /^([a-z]+)=(\d{1,6})$/.exec(part.trim()) ?? [];
+    const [, word, count] = /^([a-z]+) ?= ?(\d{1,6})$/.exec(part.trim().toLowerCase()) ?? [];
     const period = schedulePeriods.find((known) => known === word);
     if (period === undefined || counts[period] !== undefined) isWellFormed = false;
     else counts[period] = Number(count);

@@ -11,6 +11,7 @@ import { withExamples } from "../command-line/help.ts";
 import {
   brickNumberSchema,
   copiesSchema,
+  isWord,
   parseOption,
   parseOptional,
   rateSchema,
@@ -19,7 +20,7 @@ import {
   wholeNumberSchema,
 } from "../command-line/options.ts";
 import { resourceTable } from "../command-line/resource-table.ts";
-import { durationSchema } from "../command-line/time-options.ts";
+import { longDurationSchema } from "../command-line/time-options.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 import { type LimitOptions, limitsIn, withLimitOptions } from "./volumes/volume-limit.ts";
 
@@ -47,7 +48,7 @@ const percentSchema = z
   .string()
   .transform((text) => text.replace(/%$/, ""))
   .pipe(wholeNumberSchema(0, 100));
-const secondsSchema = durationSchema.transform((ms) => Math.ceil(ms / 1000));
+const secondsSchema = longDurationSchema.transform((ms) => Math.ceil(ms / 1000));
 const creditSchema = z
   .string()
   .transform(Number)
@@ -112,7 +113,7 @@ function settings(options: SettingOptions) {
     usedBytesMax: setting("--quota", options.quota, quotaSchema),
     iopsMax: iops === 0 ? null : iops,
     bytesPerSecondMax: bytesPerSecond === 0 ? null : bytesPerSecond,
-    bricks: options.brick?.join() === "none" ? null : options.brick?.map(number),
+    bricks: isWord(options.brick?.join(), "none") ? null : options.brick?.map(number),
     credit: setting("--credit", options.credit, creditSchema),
     bytesPerSecondPerTiB: setting("--bandwidth-per-tib", options.bandwidthPerTib, rateSchema),
     provisionedBytesMax: setting("--provisioned", options.provisioned, quotaSchema),
@@ -126,7 +127,7 @@ function settings(options: SettingOptions) {
 
 /** An option that is not given leaves its setting as it is, and "none" removes it. */
 function setting<Value>(what: string, given: string | undefined, schema: z.ZodType<Value>) {
-  return given === "none" ? null : (parseOptional(what, given, schema) ?? undefined);
+  return isWord(given, "none") ? null : (parseOptional(what, given, schema) ?? undefined);
 }
 
 function named(given: string): { name: string } {
