@@ -8,8 +8,7 @@ import {
   backupSnapshotsGivenUp,
 } from "./planning/backup-planner.ts";
 import { isTrimDue, recoveryPointsDue } from "./planning/journal-planner.ts";
-import { snapshotsDue } from "./planning/schedule-planner.ts";
-import { backupsToBegin, periodsDue, queuedSnapshots } from "./planning/selector-planner.ts";
+import { backupsDue, periodsDue, snapshotsDue } from "./planning/schedule-planner.ts";
 import { backupFaultMax } from "./state/backups/backup-schema.ts";
 import { isGarbageUncounted } from "./state/bricks/free-space.ts";
 import type { Command } from "./state/commands.ts";
@@ -49,7 +48,7 @@ const scheduleAgainMs = 60_000;
 const reportsLateMs = 3000;
 /** The most snapshots that the leader takes concurrently. */
 const takesMax = 16;
-/** The concurrency limit for single volumes: failed recovery points, and queued snapshots. */
+/** The concurrency limit for what tenants can multiply: failed recovery points, and queued snapshots. */
 const takesAloneMax = takesMax / 2;
 /** Interval between scans for expired snapshots. */
 const tidyEveryMs = 60_000;
@@ -90,8 +89,7 @@ export class SnapshotKeeper {
     if (wallMs === null) return;
     // Backups come first, because tenants can keep every turn busy with their schedules.
     this.#followBackups(state, wallMs);
-    this.#followSelectors(state, wallMs);
-    for (const due of snapshotsDue(state, wallMs)) this.#takeScheduled(due, takesMax);
+    this.#followSchedules(state, wallMs);
     this.#followJournals(state);
     this.#makeSpace(state);
     this.#trimJournals(state);
@@ -114,15 +112,15 @@ export class SnapshotKeeper {
     if (givenUp.length > 0) decide({ type: "deleteSnapshots", ids: givenUp, why: "space" });
   }
 
-  #followSelectors(state: ClusterState, wallMs: number): void {
+  #followSchedules(state: ClusterState, wallMs: number): void {
     const { prng } = this.#deps.platform;
     for (const command of periodsDue(state, wallMs)) this.#deps.decide(command);
-    const queued = queuedSnapshots(state, wallMs);
-    if (queued.length === 0) return;
+    const wanted = snapshotsDue(state, wallMs);
+    if (wanted.length === 0) return;
     // The start is random, so that many volumes that keep failing cannot take every turn.
-    const first = Math.floor(prng.unit() * queued.length);
-    for (const due of [...queued.slice(first), ...queued.slice(0, first)]) {
-      this.#takeScheduled(due, takesAloneMax);
+    const first = Math.floor(prng.unit() * wanted.length);
+    for (const due of [...wanted.slice(first), ...wanted.slice(0, first)]) {
+      this.#takeScheduled(due, due.schedule === undefined ? takesMax : takesAloneMax);
     }
   }
 
@@ -141,7 +139,7 @@ export class SnapshotKeeper {
   /** Starts the backup runs that are due, and takes the snapshots that they need. */
   #followBackups(state: ClusterState, wallMs: number): void {
     const { decide, platform } = this.#deps;
-    for (const due of backupsToBegin(state, wallMs)) {
+    for (const due of backupsDue(state, wallMs)) {
       const [id, snapshot] = [this.#newId(), this.#newId()];
       decide({ type: "beginBackup", id, snapshot, ...due, scheduled: true });
     }

@@ -1,5 +1,5 @@
 import { blake3 } from "../blake3.ts";
-import { sizeText } from "../metrics/size-text.ts";
+import { exactSizeText, sizeText } from "../metrics/size-text.ts";
 import { backedUpBytesMax, grainBytes } from "../sizes.ts";
 import { StoreError } from "./store/backup-store.ts";
 
@@ -35,7 +35,7 @@ export function digestOf(sizeBytes: number, top: Buffer): Buffer {
 /** Returns why a volume is too large to back up, or null if it is not. */
 export function oversizeText(sizeBytes: number): string | null {
   if (sizeBytes <= backedUpBytesMax) return null;
-  return `backups support volumes of up to ${sizeText(backedUpBytesMax)}, and this one has ${sizeText(sizeBytes)}`;
+  return `backups support volumes of up to ${sizeText(backedUpBytesMax)}, and this one has ${exactSizeText(sizeBytes)}`;
 }
 
 /**

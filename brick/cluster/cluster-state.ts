@@ -11,6 +11,7 @@ import type {
   GivenUpRecord,
   RepositoryRecord,
 } from "./records/backups.ts";
+import type { WithCalendar } from "./records/calendar.ts";
 import type { ClassPreference } from "./records/class-preference.ts";
 import type { FallbackFields } from "./records/fallback.ts";
 import type { GcRecord, SpaceFreedRecord } from "./records/gc-records.ts";
@@ -401,11 +402,11 @@ export interface PendingSnapshot
   readonly begunMs: number;
 }
 
-export interface ScheduleRecord extends WithGrace {
+export interface ScheduleRecord extends WithGrace, WithCalendar {
   /** The volumes that are snapshotted together. May include deleted volumes. */
   readonly uuids: readonly string[];
   readonly keep: KeepRule;
-  /** The dates when the schedule was set, and of its newest snapshot (0: none yet). */
+  /** The dates when the schedule was set, and of its newest snapshot or calendar (0: none). */
   readonly setMs: number;
   readonly takenMs: number;
 }

@@ -48,6 +48,8 @@ const levelOf = {
   writeRounds: 2,
   deviceClasses: 2,
   bulkConnections: 2,
+  calendars: 2,
+  scheduleGroups: 2,
 } as const;
 
 export function hasFeature(state: { readonly level: number }, feature: keyof typeof levelOf) {

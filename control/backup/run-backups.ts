@@ -377,8 +377,10 @@ export class BackupRunner {
 /** The retention to apply after a run, if its volumes have a schedule. */
 function retentionOf(state: ClusterState, { repository, schedule, uuids }: BackupRunRecord) {
   if (schedule !== undefined) {
-    const { keep, grace } = selectorScheduleById(state, schedule, repository) ?? {};
-    return keep && { uuids, keep, schedule, ...(grace && { grace }) };
+    const { keep, grace, calendar } = selectorScheduleById(state, schedule, repository) ?? {};
+    return (
+      keep && { uuids, keep, schedule, ...(grace && { grace }), ...(calendar && { calendar }) }
+    );
   }
   return state.backupSchedules.find(
     (other) => other.repository === repository && other.uuids.some((uuid) => uuids.includes(uuid)),

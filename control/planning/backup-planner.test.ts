@@ -3,7 +3,8 @@ import { test } from "node:test";
 import { BackupScene, offsite } from "../state/testing/backup-scene.ts";
 import { green, red } from "../state/testing/snapshot-scene.ts";
 import { deletion, firstWallMs } from "../state/testing/test-cluster.ts";
-import { backupSnapshotsDue, backupsDue } from "./backup-planner.ts";
+import { backupSnapshotsDue } from "./backup-planner.ts";
+import { backupsDue } from "./schedule-planner.ts";
 
 const minute = 60_000;
 const hour = 60 * minute;

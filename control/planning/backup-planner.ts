@@ -3,11 +3,7 @@ import {
   snapshotById,
   volumeByUuid,
 } from "../../brick/cluster/cluster-state.ts";
-import {
-  type BackupScheduleRecord,
-  backupPrefix,
-  repositoryById,
-} from "../../brick/cluster/records/backups.ts";
+import { backupPrefix, repositoryById } from "../../brick/cluster/records/backups.ts";
 import { hostsShare } from "../../brick/cluster/space/brick-space.ts";
 import { yieldingBases } from "../../brick/cluster/space-freed.ts";
 import { hasFeature } from "../../brick/rpc/feature-level.ts";
@@ -17,43 +13,7 @@ import { firstCopyObstacle } from "../state/mirrors/mirror-rules.ts";
 import { snapshotObstacle } from "../state/snapshots/snapshot-commands.ts";
 import { nameAt } from "./schedule-planner.ts";
 
-/** Decides which backup runs start now, and which snapshots they need. */
-
-const hour = 3_600_000;
-
-interface DueBackup {
-  /** The repository's id. */
-  readonly repository: string;
-  readonly uuids: readonly string[];
-}
-
-/**
- * A schedule starts one run per period, but none while its volumes are still being backed up to
- * that repository. A single run catches up on any missed periods.
- */
-export function backupsDue(state: ClusterState, wallMs: number): DueBackup[] {
-  const runs = Object.values(state.backupRuns);
-  return state.backupSchedules.flatMap((schedule) => {
-    const { repository } = schedule;
-    const uuids = schedule.uuids.filter((uuid) => volumeByUuid(state, uuid) !== undefined);
-    const isBusy = runs.some(
-      (run) => run.repository === repository && run.uuids.some((uuid) => uuids.includes(uuid)),
-    );
-    if (uuids.length === 0 || isBusy || !isBackupDue(schedule, wallMs)) return [];
-    return [{ repository, uuids }];
-  });
-}
-
-/** Periods start when the schedule was set, which lets the operator choose the time of day. */
-export function isBackupDue(
-  schedule: Pick<BackupScheduleRecord, "everyMs" | "setMs" | "begunMs">,
-  wallMs: number,
-): boolean {
-  const { everyMs, setMs, begunMs } = schedule;
-  const periodAt = (atMs: number) => Math.floor((atMs - setMs) / everyMs);
-  // A last run that lies in the future means that the clock was ahead and has been corrected.
-  return begunMs === 0 || periodAt(wallMs) > periodAt(begunMs) || begunMs > wallMs + hour;
-}
+/** Decides which snapshots the backup runs need. */
 
 export interface SnapshotToTake {
   /** The id of the backup run that needs the snapshot. */

@@ -43,9 +43,9 @@ export const backupStateMutants: readonly Mutant[] = [
   ...inFile("control/planning/backup-planner.test.ts", [
     {
       name: "a schedule begins a run while its volumes are still being backed up",
-      file: "control/planning/backup-planner.ts",
-      text: "if (uuids.length === 0 || isBusy || ",
-      instead: "if (uuids.length === 0 || ",
+      file: "control/planning/schedule-planner.ts",
+      text: " && !group.some(({ uuid }) => busy.has(uuid))",
+      instead: "",
       scenario: "no run begins while its volumes are being backed up to that repository",
     },
   ]),

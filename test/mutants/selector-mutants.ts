@@ -2,7 +2,7 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 /** Bugs in schedules by project or label, and in what backups keep of both. */
 export const selectorMutants: readonly Mutant[] = [
-  ...inFile("control/planning/selector-planner.test.ts", [
+  ...inFile("control/planning/selector-schedules.test.ts", [
     {
       name: "a selector covers the temporary volumes of transfers",
       file: "control/state/schedules/coverage.ts",
@@ -20,8 +20,8 @@ export const selectorMutants: readonly Mutant[] = [
     },
     {
       name: "one project takes all runs of a selector",
-      file: "control/planning/selector-planner.ts",
-      text: " && !served.has(project)",
+      file: "control/planning/schedule-planner.ts",
+      text: "if (served.has(project)) continue;",
       instead: "",
       scenario: "a project with more volumes than fit a run takes turns with the others",
     },
@@ -41,14 +41,14 @@ export const selectorMutants: readonly Mutant[] = [
     },
     {
       name: "a selector waits for ever behind a slow schedule",
-      file: "control/planning/selector-planner.ts",
+      file: "control/planning/schedule-planner.ts",
       text: "a.dueMs - b.dueMs",
       instead: "0",
       scenario: "schedules whose backups outlast their period take turns at a volume",
     },
     {
       name: "one volume stops the backups of a selector",
-      file: "control/planning/selector-planner.ts",
+      file: "control/planning/schedule-planner.ts",
       text: "queueObstacle(state, volume, repository) === null",
       instead: "volume",
       scenario: "a volume that cannot be backed up waits alone, and status names it",

@@ -1,4 +1,5 @@
 import type { BrickNumber } from "../../sizes.ts";
+import type { WithCalendar } from "./calendar.ts";
 import type { KeepRule, WithGrace } from "./keep-rule.ts";
 
 /**
@@ -50,7 +51,7 @@ export interface RepositoryRecord {
 export const damagedIdsMax = 256;
 export const damagedIdDigits = 12;
 
-export interface BackupScheduleRecord extends WithGrace {
+export interface BackupScheduleRecord extends WithGrace, WithCalendar {
   /** The volumes that are backed up together, from one snapshot. May include deleted volumes. */
   readonly uuids: readonly string[];
   /** The repository's id. */
@@ -59,7 +60,7 @@ export interface BackupScheduleRecord extends WithGrace {
   /** The retention rule for the backups that this schedule makes. */
   readonly keep: KeepRule;
   readonly setMs: number;
-  /** When the last backup of all these volumes began, or 0 if there has been none. */
+  /** When the last backup of all these volumes began or the calendar was set, or 0 if never. */
   readonly begunMs: number;
 }
 

@@ -1,4 +1,6 @@
-/** Retention rules for a volume's snapshots and backups. All periods are in UTC. */
+import { retentionShiftMs, type WithCalendar } from "./calendar.ts";
+
+/** Retention rules for snapshots and backups. Periods are in UTC, or follow a calendar. */
 
 const hour = 3_600_000;
 const day = 24 * hour;
@@ -34,12 +36,13 @@ export interface WithGrace {
 export function keptBy<Taken extends { readonly takenMs: number }>(
   rule: KeepRule,
   newestFirst: readonly Taken[],
+  shiftMs = 0,
 ): readonly Taken[] {
   return schedulePeriods.flatMap((period) => {
     const newest = new Map<number, Taken>();
     for (const taken of newestFirst) {
       if (newest.size >= (rule[period] ?? 0)) break;
-      const slot = slotOf(period, taken.takenMs);
+      const slot = slotOf(period, taken.takenMs + shiftMs);
       if (!newest.has(slot)) newest.set(slot, taken);
     }
     return [...newest.values()];
@@ -52,13 +55,15 @@ export function keptBy<Taken extends { readonly takenMs: number }>(
  * the newest item of a period stays that long in any case, by the cluster's time.
  */
 export function retainedBy<Item extends Aged>(
-  schedule: WithGrace & { readonly keep: KeepRule },
+  schedule: WithGrace & WithCalendar & { readonly keep: KeepRule },
   newestFirst: readonly Item[],
   nowMs: number,
 ): Set<Item> {
   const rule = schedule.keep;
   const changedMs = liveGrace(schedule, nowMs)?.sinceMs ?? 0;
-  const kept = new Set(keptBy(rule, newestFirst));
+  const shiftMs = retentionShiftMs(schedule);
+  const slotAt = (period: SchedulePeriod, { takenMs }: Item) => slotOf(period, takenMs + shiftMs);
+  const kept = new Set(keptBy(rule, newestFirst, shiftMs));
   let ageMs = 0;
   for (const [at, item] of newestFirst.entries()) {
     const next = newestFirst[at - 1];
@@ -68,7 +73,7 @@ export function retainedBy<Item extends Aged>(
       ageMs += Math.max(0, next.takenMs - item.takenMs);
     const isYoung = (period: SchedulePeriod) =>
       ageMs < ((rule[period] ?? 0) - 1) * periodMsMin[period] &&
-      (next === undefined || slotOf(period, next.takenMs) !== slotOf(period, item.takenMs));
+      (next === undefined || slotAt(period, next) !== slotAt(period, item));
     if ((item.clusterMs ?? 0) < changedMs || schedulePeriods.some(isYoung)) kept.add(item);
   }
   return kept;
@@ -93,7 +98,7 @@ export function retentionMs(rule: KeepRule): number {
 }
 
 /** A running number for the hour, day, week (from Monday), month or year that contains `wallMs`. */
-export function slotOf(period: SchedulePeriod, wallMs: number): number {
+function slotOf(period: SchedulePeriod, wallMs: number): number {
   switch (period) {
     case "hourly":
       return Math.floor(wallMs / hour);
@@ -107,6 +112,14 @@ export function slotOf(period: SchedulePeriod, wallMs: number): number {
     case "yearly":
       return Math.floor(monthOf(wallMs) / 12);
   }
+}
+
+/** When the hour, day, week, month or year that contains `wallMs` ends. */
+export function slotEndMs(period: SchedulePeriod, wallMs: number): number {
+  const next = slotOf(period, wallMs) + 1;
+  if (period === "monthly") return Date.UTC(1970, next);
+  if (period === "yearly") return Date.UTC(1970 + next);
+  return next * periodMsMin[period] - (period === "weekly" ? 3 * day : 0);
 }
 
 /** The number of whole months between January 1970 and `wallMs`. */

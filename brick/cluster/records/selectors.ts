@@ -1,4 +1,5 @@
 import { printable } from "../../printable.ts";
+import type { WithCalendar } from "./calendar.ts";
 import type { KeepRule, WithGrace } from "./keep-rule.ts";
 import { hasLabel, type Labels } from "./labels.ts";
 import type { Owned } from "./projects.ts";
@@ -26,7 +27,7 @@ export interface VolumeSelector extends Owned {
 }
 
 /** Times are by the cluster's date, in ms since 1970. */
-export interface SelectorSchedule extends WithGrace {
+export interface SelectorSchedule extends WithGrace, WithCalendar {
   /** A hash of project and label, so a schedule that is set again finds what it made before. */
   readonly id: string;
   readonly selector: VolumeSelector;
@@ -36,7 +37,7 @@ export interface SelectorSchedule extends WithGrace {
   /** True if the selector's project has set it. Only then may that project change it. */
   readonly isProjectOwned: boolean;
   readonly setMs: number;
-  /** When volumes were last queued, or 0 if never. */
+  /** When volumes were last queued or the calendar was set, or 0 if never. */
   readonly begunMs: number;
   /** Since when each volume is due, by uuid, oldest first. Some may no longer match. */
   readonly queue: { readonly [uuid: string]: number };

@@ -10,14 +10,16 @@ import {
   repositoryById,
 } from "../../../brick/cluster/records/backups.ts";
 import { matchesSelector, selectorText } from "../../../brick/cluster/records/selectors.ts";
-import { durationText } from "../../../brick/metrics/duration-text.ts";
+import { sizeObstacle } from "../../planning/schedule-planner.ts";
 import { counted, isAre, listText } from "../../state/counted-text.ts";
 import {
+  coveredVolumes,
   exposureObstacle,
   missingSchedules,
   selectedVolumes,
   selectorSchedulesOf,
 } from "../../state/schedules/coverage.ts";
+import { schedulesOf, timingText } from "../../state/schedules/schedules.ts";
 import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
 import { backupKey, type Concerns, ofBackups, ofRepository, ofVolumes } from "../concerns.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
@@ -47,6 +49,7 @@ export function backupProblems(facts: HealthInput): Finding[] {
     ...givenUp(facts),
     ...forks(facts),
     ...skippedVolumes(facts),
+    ...oversizedVolumes(facts),
     ...unscheduledVolumes(facts),
     ...old,
     ...forgottenVolumes(facts),
@@ -232,6 +235,27 @@ function skippedVolumes({ state }: HealthInput): Finding[] {
   });
 }
 
+/** Requests are refused earlier, but a selector also covers a new volume, or a relabelled one. */
+function oversizedVolumes({ state }: HealthInput): Finding[] {
+  return schedulesOf(state).flatMap((schedule): Finding | [] => {
+    if (schedule.backup === undefined || !schedule.selector) return [];
+    const volumes = coveredVolumes(state, schedule).filter(sizeObstacle);
+    if (volumes.length === 0) return [];
+    const { id, name } = repositoryById(state, schedule.backup.repository)!;
+    const uuids = volumes.map(({ uuid }) => uuid);
+    return {
+      code: "backup_skipped",
+      concerns: { ...ofBackups(uuids, name), repositories: [name] },
+      subject: `repository ${name}`,
+      what: `the schedule of ${selectorText(schedule.selector)} skips ${counted(uuids.length, "volume")}; ${sizeObstacle(volumes[0]!)}`,
+      sinceMs: 0,
+      doing: "its other volumes are backed up",
+      advice: "use several smaller volumes, or leave these out with --except-label",
+      isCause: uuids.map((uuid) => `backup of ${uuid} to ${id}`),
+    };
+  });
+}
+
 /** A volume that a schedule excepts gets no note. Without any schedule, only old backups do. */
 function forgottenVolumes({ state }: HealthInput): Finding[] {
   const selectors = selectorSchedulesOf(state)
@@ -261,13 +285,13 @@ function forgottenVolumes({ state }: HealthInput): Finding[] {
   ];
 }
 
-function oldBackup({ volume, repository, everyMs, sinceMs, isFirst }: OldBackup): Finding {
+function oldBackup({ volume, repository, schedule, sinceMs, isFirst }: OldBackup): Finding {
   const none = isFirst ? "no backup" : "no new backup";
   return {
     code: "backup_old",
     concerns: ofBackups([volume.uuid], repository.name),
     subject: `volume ${volume.name}`,
-    what: `volume ${volume.name} has ${none} in ${repository.name}, though one is due every ${durationText(everyMs)}`,
+    what: `volume ${volume.name} has ${none} in ${repository.name}, though one is due ${timingText(schedule)}`,
     sinceMs,
     doing: "the next backup has everything that was written meanwhile",
     advice: "`endisk backup status` shows its progress; if it is only slow, back up less often",

@@ -16,8 +16,9 @@ import type { BackupStatus, MissingBackup } from "../../api/resources/backup-res
 import type { Job } from "../../api/resources/cluster-resources.ts";
 import { knownTime, progressView } from "../../api/resources/fields.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
-import { queueObstacle } from "../../planning/selector-planner.ts";
-import { selectedVolumes, selectorSchedulesOf } from "../../state/schedules/coverage.ts";
+import { queueObstacle } from "../../planning/schedule-planner.ts";
+import { coveredVolumes, selectedVolumes } from "../../state/schedules/coverage.ts";
+import { type Schedule, schedulesOf } from "../../state/schedules/schedules.ts";
 import { volumesText } from "../../state/snapshots/event-rules-snapshots.ts";
 import type { HealthInput } from "../health-input.ts";
 
@@ -38,6 +39,7 @@ function byPair<Item extends Pair>(items: readonly Item[]): Map<string, Item> {
 }
 
 interface Scheduled extends Pair {
+  readonly schedule: Schedule;
   readonly everyMs: number;
   /** Since when a backup is expected. Absent while a selector has not queued the volume. */
   readonly dueMs: number | undefined;
@@ -46,16 +48,16 @@ interface Scheduled extends Pair {
 
 /** The scheduled backups, by `pairKey`. Of several schedules, the most frequent one counts. */
 function scheduledPairs(state: ClusterState): Map<string, Scheduled> {
-  const named = state.backupSchedules.flatMap(({ uuids, repository, everyMs, setMs }) =>
-    uuids.map((uuid) => ({ uuid, repository, everyMs, dueMs: setMs, isQueued: false })),
-  );
-  const selected = selectorSchedulesOf(state).flatMap(({ backup, selector, queue }) => {
+  const all = schedulesOf(state).flatMap((schedule) => {
+    const { backup } = schedule;
     if (backup === undefined) return [];
-    return selectedVolumes(state, selector).map(({ uuid }) => {
-      return { uuid, ...backup, dueMs: queue[uuid], isQueued: uuid in queue };
+    return coveredVolumes(state, schedule).map(({ uuid }) => {
+      const dueMs = schedule.selector ? schedule.queue[uuid] : schedule.setMs;
+      const isQueued = schedule.selector !== undefined && dueMs !== undefined;
+      return { uuid, ...backup, schedule, dueMs, isQueued };
     });
   });
-  return byPair<Scheduled>([...selected, ...named].sort((a, b) => b.everyMs - a.everyMs));
+  return byPair<Scheduled>(all.reverse().sort((a, b) => b.everyMs - a.everyMs));
 }
 
 /** Without a schedule, a backup counts as recent for this long. */
@@ -129,7 +131,7 @@ export function backupStatusesOf(state: ClusterState, stats: Stats): BackupStatu
 export interface OldBackup {
   readonly volume: VolumeRecord;
   readonly repository: RepositoryRecord;
-  readonly everyMs: number;
+  readonly schedule: Schedule;
   /** The time of the last good backup, or since when the first one is due. */
   readonly sinceMs: number;
   readonly isFirst: boolean;
@@ -138,14 +140,15 @@ export interface OldBackup {
 /** Scheduled volumes whose last good backup is older than twice the schedule's period. */
 export function oldBackups(state: ClusterState, wallMs: number): OldBackup[] {
   const newest = byPair(state.backedUp);
-  return [...scheduledPairs(state)].flatMap(([pair, { uuid, repository: id, everyMs, dueMs }]) => {
+  return [...scheduledPairs(state)].flatMap(([pair, scheduled]) => {
+    const { uuid, repository: id, everyMs, dueMs, schedule } = scheduled;
     const volume = volumeByUuid(state, uuid);
     const last = newest.get(pair);
     const sinceMs = last?.takenMs ?? dueMs ?? wallMs;
     // A time in the future, from a clock that was ahead, must not hide that backups have stopped.
     if (volume === undefined || Math.abs(wallMs - sinceMs) <= 2 * everyMs) return [];
     const repository = repositoryById(state, id)!;
-    return [{ volume, repository, everyMs, sinceMs, isFirst: last === undefined }];
+    return [{ volume, repository, schedule, sinceMs, isFirst: last === undefined }];
   });
 }
 

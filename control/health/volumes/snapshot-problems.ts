@@ -1,8 +1,9 @@
-import { type ScheduleRecord, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
+import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { isDue } from "../../planning/schedule-planner.ts";
 import { isShortOfSpace } from "../../state/bricks/free-space.ts";
 import { firstCopyObstacle } from "../../state/mirrors/mirror-rules.ts";
 import { queuedVolumes, selectorSchedulesOf } from "../../state/schedules/coverage.ts";
+import { type Schedule, schedulesOf } from "../../state/schedules/schedules.ts";
 import { type Finding, type HealthInput, wallOf } from "../health-input.ts";
 
 /** A failed snapshot is retried every minute, so it is reported only after this delay. */
@@ -14,13 +15,14 @@ const relievedFreeShare = 1 / 4;
 
 /** Reports overdue scheduled snapshots, and journals that were shortened to free space. */
 export function snapshotProblems(facts: HealthInput): Finding[] {
-  const late = facts.state.schedules.flatMap((schedule) => lateSchedule(facts, schedule));
+  const late = schedulesOf(facts.state).flatMap((schedule) => lateSchedule(facts, schedule));
   return [...late, ...lateInQueues(facts), ...shortJournals(facts)];
 }
 
-function lateSchedule({ state, wallMs }: HealthInput, schedule: ScheduleRecord): Finding[] {
+function lateSchedule({ state, wallMs }: HealthInput, schedule: Schedule): Finding[] {
+  if (schedule.selector || schedule.backup) return [];
   const volume = schedule.uuids.map((uuid) => volumeByUuid(state, uuid)).find((found) => found);
-  const sinceMs = schedule.takenMs === 0 ? schedule.setMs : schedule.takenMs;
+  const sinceMs = schedule.begunMs || schedule.setMs;
   const isLate = wallMs - sinceMs >= lateMs && isDue(schedule, wallMs - lateMs);
   if (volume === undefined || !isLate) return [];
   return [lateSnapshot(volume.name, schedule.uuids, sinceMs)];

@@ -36,6 +36,7 @@ import {
   withoutQueued,
 } from "../schedules/coverage.ts";
 import { graceFrom, graceMs } from "../schedules/grace.ts";
+import { begunMsWhenSet, calendarField } from "../schedules/schedules.ts";
 import { withoutVolumes } from "../snapshots/schedule-commands.ts";
 import { keepRule, snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
 import { clientId } from "../values.ts";
@@ -125,7 +126,7 @@ export const backupCommands = {
   setBackupSchedule: addingCommand(setBackupSchedule, {
     uuids,
     repository: clientId,
-    rule: z.object({ everyMs: backupEveryMs, keep: keepRule }).nullable(),
+    rule: z.object({ everyMs: backupEveryMs, keep: keepRule, calendar: calendarField }).nullable(),
     graceMs,
   }),
   /** Starts a backup run. The leader then takes a snapshot with the id `snapshot`. */
@@ -342,7 +343,7 @@ function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSch
       ? known === undefined
       : isSameVolumes &&
         known?.everyMs === rule.everyMs &&
-        isDeepStrictEqual(known.keep, rule.keep);
+        isDeepStrictEqual([known.keep, known.calendar], [rule.keep, rule.calendar]);
   if (isSame) {
     const what = rule === null ? "no schedule" : "this schedule already";
     return refuse(state, "no_change", `the volumes have ${what} for this repository`);
@@ -352,8 +353,7 @@ function setBackupSchedule(state: ClusterState, command: CommandOf<"setBackupSch
     ...withoutVolumes(ours, uuids),
   ];
   if (rule === null) return done({ ...state, backupSchedules: others });
-  // A schedule for a new set of volumes has never run (0), so its first run is due at once.
-  const begunMs = isSameVolumes ? known!.begunMs : 0;
+  const begunMs = begunMsWhenSet(state, rule.calendar, isSameVolumes ? known : undefined);
   const grace = graceFrom(state.clusterTimeMs, command.graceMs);
   const schedule = { uuids, repository, ...rule, setMs: state.wallTimeMs, begunMs, ...grace };
   return done({ ...state, backupSchedules: [...others, schedule] });

@@ -2,11 +2,11 @@ import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import { type RepositoryRecord, repositoryById } from "../../../brick/cluster/records/backups.ts";
 import { keepText } from "../../../brick/cluster/records/keep-rule.ts";
 import { selectorText } from "../../../brick/cluster/records/selectors.ts";
-import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { Command, CommandOf } from "../commands.ts";
 import { counted } from "../counted-text.ts";
 import type { EventDraft } from "../events.ts";
+import { timingText } from "../schedules/schedules.ts";
 import { volumesText } from "../snapshots/event-rules-snapshots.ts";
 
 /** Events about repositories and backups. */
@@ -48,9 +48,9 @@ export function backupEvents(
     case "setBackupSchedule":
       return [scheduleEvent(after, volumesText(after, command.uuids), command)];
     case "setSelectorSchedule": {
-      const { selector, keep, backup } = command;
+      const { selector, keep, backup, calendar } = command;
       if (backup === undefined) return [];
-      const rule = keep && { everyMs: backup.everyMs, keep };
+      const rule = keep && { everyMs: backup.everyMs, keep, calendar };
       return [scheduleEvent(after, selectorText(selector), { ...backup, rule })];
     }
     case "noteBackupFault":
@@ -80,7 +80,7 @@ function scheduleEvent(
   const when =
     rule === null
       ? "no longer backed up on a schedule"
-      : `backed up every ${exactDurationText(rule.everyMs)}, keeping ${keepText(rule.keep)}`;
+      : `backed up ${timingText({ ...rule, backup: { repository: id, ...rule } })}, keeping ${keepText(rule.keep)}`;
   const text = `${volumes} to ${repository.name}: ${when}`;
   return onRepository(repository, "backup_schedule_changed", text);
 }

@@ -4,7 +4,6 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import { repositoryById } from "../../../brick/cluster/records/backups.ts";
-import type { KeepRule } from "../../../brick/cluster/records/keep-rule.ts";
 import {
   matchesSelector,
   type SelectorSchedule,
@@ -13,28 +12,31 @@ import {
 } from "../../../brick/cluster/records/selectors.ts";
 import { isTransferName } from "../../../brick/cluster/transfer-names.ts";
 import { printable } from "../../../brick/printable.ts";
+import { type Schedule, schedulesOf } from "./schedules.ts";
 
 /** Which schedules cover which volumes. See brick/cluster/records/selectors.ts. */
 
-interface Coverage {
-  readonly snapshots: { readonly keep: KeepRule }[];
-  /** `repository` is an id. */
-  readonly backups: { repository: string; everyMs: number; keep: KeepRule }[];
-}
-
 /** The schedules that protect a volume, whether they name it or select it. */
-export function schedulesCovering(state: ClusterState, volume: VolumeRecord): Coverage {
-  const isNamed = ({ uuids }: { uuids: readonly string[] }) => uuids.includes(volume.uuid);
-  const selecting = selectorSchedulesOf(state).filter(({ selector }) => selects(selector, volume));
-  const backups = selecting.flatMap(({ backup, keep }) =>
-    backup && exposureObstacle(state, volume, backup.repository) === null
-      ? { ...backup, keep }
+export function schedulesCovering(state: ClusterState, volume: VolumeRecord) {
+  const covering = schedulesOf(state).filter((schedule) => covers(schedule, volume));
+  const backups = covering.flatMap(({ backup, selector }) =>
+    backup && (!selector || exposureObstacle(state, volume, backup.repository) === null)
+      ? backup
       : [],
   );
-  return {
-    snapshots: [...state.schedules.filter(isNamed), ...selecting.filter(({ backup }) => !backup)],
-    backups: [...state.backupSchedules.filter(isNamed), ...backups],
-  };
+  return { snapshots: covering.filter(({ backup }) => !backup), backups };
+}
+
+export function covers(schedule: Schedule, volume: VolumeRecord): boolean {
+  return schedule.selector
+    ? selects(schedule.selector, volume)
+    : schedule.uuids.includes(volume.uuid);
+}
+
+/** The volumes in use that the schedule names or selects. */
+export function coveredVolumes(state: ClusterState, schedule: Schedule): VolumeRecord[] {
+  if (schedule.selector) return selectedVolumes(state, schedule.selector);
+  return schedule.uuids.flatMap((uuid) => volumeByUuid(state, uuid) ?? []);
 }
 
 /** What the volume's labels demand and no schedule provides. The texts name no repository. */

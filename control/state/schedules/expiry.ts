@@ -56,29 +56,31 @@ function expiredByName(state: ClusterState): string[] {
 /**
  * The snapshots that their schedule no longer keeps. No newer ones displace those of a destroyed
  * volume, so they expire by age: otherwise every deleted Kubernetes claim would keep its space.
+ * The snapshot of a group stays while any of its volumes needs it.
  */
 function expiredBySelector(state: ClusterState): string[] {
   const schedules = selectorSchedulesOf(state).filter(({ backup }) => backup === undefined);
   const byId = new Map(schedules.map((schedule) => [schedule.id, schedule]));
   const made = state.snapshots.filter(({ schedule }) => schedule && byId.has(schedule.id));
-  const series = Map.groupBy(
-    made.reverse(),
-    (it) => `${it.schedule!.id} ${Object.keys(it.volumes)}`,
-  );
-  return [...series.values()].flatMap((newestFirst) => {
-    const { schedule, volumes } = newestFirst[0]!;
-    const rule = byId.get(schedule!.id)!;
+  const parts = made
+    .reverse()
+    .flatMap((snapshot) => Object.keys(snapshot.volumes).map((uuid) => ({ snapshot, uuid })));
+  const series = Map.groupBy(parts, ({ snapshot, uuid }) => `${snapshot.schedule!.id} ${uuid}`);
+  const needed = [...series.values()].flatMap((own) => {
+    const [{ uuid }, newestFirst] = [own[0]!, own.map(({ snapshot }) => snapshot)];
+    const rule = byId.get(newestFirst[0]!.schedule!.id)!;
     const { keep, selector, isProjectOwned } = rule;
-    const uuid = Object.keys(volumes)[0]!;
     // A project must not delete the snapshots of a volume that it has lost, by keeping fewer.
-    if (isProjectOwned && keptVolume(state, uuid)?.project !== selector.project) return [];
+    if (isProjectOwned && keptVolume(state, uuid)?.project !== selector.project) return newestFirst;
     const isDestroyed = state.destroyed?.[uuid] !== undefined;
     const fromMs = isDestroyed ? state.clusterTimeMs - retentionMs(keep) : 0;
     const isInGrace = liveGrace(rule, state.clusterTimeMs) !== undefined;
-    const kept = retainedBy(rule, newestFirst, state.clusterTimeMs);
-    return newestFirst
-      .filter((snapshot) => !kept.has(snapshot) || (snapshot.schedule!.atMs < fromMs && !isInGrace))
-      .filter((snapshot) => lockText(state, snapshot) === null)
-      .map(({ id }) => id);
+    return [...retainedBy(rule, newestFirst, state.clusterTimeMs)].filter(
+      (snapshot) => snapshot.schedule!.atMs >= fromMs || isInGrace,
+    );
   });
+  const kept = new Set(needed);
+  return made
+    .filter((snapshot) => !kept.has(snapshot) && lockText(state, snapshot) === null)
+    .map(({ id }) => id);
 }

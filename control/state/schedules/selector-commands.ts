@@ -34,6 +34,7 @@ import {
   withoutQueued,
 } from "./coverage.ts";
 import { endsGrace, graceFrom, graceMs } from "./grace.ts";
+import { begunMsWhenSet, calendarField } from "./schedules.ts";
 
 export const selectorCommands = {
   /**
@@ -44,6 +45,7 @@ export const selectorCommands = {
     selector: volumeSelector,
     keep: keepRule.nullable(),
     backup: z.object({ repository: id128, everyMs: backupEveryMs }).optional(),
+    calendar: calendarField,
     /** The project whose user sets it. */
     project: projectName.optional(),
     graceMs,
@@ -65,7 +67,7 @@ export function selectorId({ project = "", label = "" }: VolumeSelector): string
 
 function setSelectorSchedule(
   state: ClusterState,
-  { selector, keep, backup, project, graceMs }: CommandOf<"setSelectorSchedule">,
+  { selector, keep, backup, calendar, project, graceMs }: CommandOf<"setSelectorSchedule">,
 ): Applied {
   const refused = (code: CommandFault["code"], why: string) =>
     refuse(state, code, `cannot change the schedule of ${selectorText(selector)}: ${why}`);
@@ -89,12 +91,22 @@ function setSelectorSchedule(
     if (known === undefined) return refused("no_change", "there is none");
     return done({ ...state, selectorSchedules: others });
   }
-  const settings = { id, selector, keep, ...(backup && { backup }), isProjectOwned };
+  const settings = {
+    id,
+    selector,
+    keep,
+    ...(backup && { backup }),
+    ...(calendar && { calendar }),
+    isProjectOwned,
+  };
   const nowMs = state.clusterTimeMs;
-  if (isDeepStrictEqual(known, { ...known, ...settings }) && !endsGrace(known, nowMs, graceMs)) {
+  const isSame =
+    isDeepStrictEqual(known, { ...known, ...settings }) &&
+    isDeepStrictEqual(known?.calendar, calendar);
+  if (isSame && !endsGrace(known, nowMs, graceMs)) {
     return refused("no_change", "it has these settings already");
   }
-  const { begunMs = 0, queue = {} } = known ?? {};
+  const [begunMs, queue] = [begunMsWhenSet(state, calendar, known), known?.queue ?? {}];
   const grace = graceFrom(nowMs, graceMs);
   const schedule = { begunMs, queue, ...settings, setMs: state.wallTimeMs, ...grace };
   const full = limitReached(state, others, schedule);

@@ -12,6 +12,7 @@ import type { Command } from "../commands.ts";
 import { counted, listText } from "../counted-text.ts";
 import type { EventKind } from "../event-kinds.ts";
 import type { EventDraft, Severity } from "../events.ts";
+import { ruleText, timingText } from "../schedules/schedules.ts";
 import { mirrorPrefix } from "../values.ts";
 
 const spaceReason = "; the bricks are nearly full, so the next backup reads the whole volume";
@@ -27,7 +28,8 @@ export function snapshotEvents(
 ): EventDraft[] {
   if (command.type === "setSelectorSchedule" && command.backup === undefined) {
     const { selector, keep } = command;
-    const what = keep === null ? "was removed" : `keeps ${keepText(keep)}`;
+    const runs = command.calendar ? `runs ${timingText(command)}, and ` : "";
+    const what = keep === null ? "was removed" : `${runs}keeps ${keepText(keep)}`;
     const text = `the snapshot schedule of ${selectorText(selector)} ${what}`;
     return [{ ...event("schedule_changed", "cluster", text), project: selector.project }];
   }
@@ -83,7 +85,9 @@ function draftsOf(before: ClusterState, after: ClusterState, command: Command): 
       const { uuids, keep } = command;
       const subject = uuids.length === 1 ? volumesText(after, uuids) : "cluster";
       const what =
-        keep === null ? "no snapshot schedule" : `a snapshot schedule: ${keepText(keep)}`;
+        keep === null
+          ? "no snapshot schedule"
+          : `a snapshot schedule: ${ruleText({ ...command, keep })}`;
       const text = `${volumesText(after, uuids)} ${uuids.length === 1 ? "has" : "have"} ${what}`;
       return [event("schedule_changed", subject, text)];
     }

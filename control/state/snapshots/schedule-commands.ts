@@ -3,6 +3,7 @@ import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-
 import { type Applied, done, refuse } from "../command-result.ts";
 import { addingCommand, type CommandIn, uuids } from "../command-row.ts";
 import { endsGrace, graceFrom, graceMs } from "../schedules/grace.ts";
+import { begunMsWhenSet, calendarField } from "../schedules/schedules.ts";
 import { keepRule } from "./snapshot-schema.ts";
 
 export const scheduleCommands = {
@@ -10,13 +11,18 @@ export const scheduleCommands = {
    * Snapshots the volumes together on a schedule, which replaces their earlier schedules. A null
    * rule only removes those. Existing snapshots are kept.
    */
-  setSchedule: addingCommand(setSchedule, { uuids, keep: keepRule.nullable(), graceMs }),
+  setSchedule: addingCommand(setSchedule, {
+    uuids,
+    keep: keepRule.nullable(),
+    calendar: calendarField,
+    graceMs,
+  }),
 };
 type CommandOf<Type> = CommandIn<typeof scheduleCommands, Type>;
 
 /** Other volumes that shared a schedule with these volumes keep that schedule. */
 function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Applied {
-  const { keep } = command;
+  const { keep, calendar } = command;
   const uuids = [...new Set(command.uuids)].sort();
   const unknown = uuids.find((uuid) => volumeByUuid(state, uuid) === undefined);
   if (unknown !== undefined) {
@@ -30,7 +36,7 @@ function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Ap
   const isSame =
     keep === null
       ? known === undefined
-      : isDeepStrictEqual(known?.uuids, uuids) && isDeepStrictEqual(known?.keep, keep);
+      : isDeepStrictEqual([known?.uuids, known?.keep, known?.calendar], [uuids, keep, calendar]);
   const nowMs = state.clusterTimeMs;
   if (isSame && !endsGrace(known, nowMs, command.graceMs)) {
     const what = keep === null ? "no schedule" : "this schedule already";
@@ -38,10 +44,21 @@ function setSchedule(state: ClusterState, command: CommandOf<"setSchedule">): Ap
   }
   const others = withoutVolumes(state.schedules, uuids);
   if (keep === null) return done({ ...state, schedules: others });
-  // A schedule for a new set of volumes has never run (0), so its first snapshot is due at once.
-  const takenMs = isDeepStrictEqual(known?.uuids, uuids) ? known!.takenMs : 0;
+  const earlier = isDeepStrictEqual(known?.uuids, uuids) ? known : undefined;
+  const takenMs = begunMsWhenSet(
+    state,
+    calendar,
+    earlier && { ...earlier, begunMs: earlier.takenMs },
+  );
   const grace = graceFrom(nowMs, command.graceMs);
-  const schedule = { uuids, keep, setMs: state.wallTimeMs, takenMs, ...grace };
+  const schedule = {
+    uuids,
+    keep,
+    setMs: state.wallTimeMs,
+    takenMs,
+    ...grace,
+    ...(calendar && { calendar }),
+  };
   return done({ ...state, schedules: [...others, schedule] });
 }
 

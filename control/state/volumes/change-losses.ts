@@ -6,18 +6,18 @@ import {
   volumeByUuid,
 } from "../../../brick/cluster/cluster-state.ts";
 import { repositoryById } from "../../../brick/cluster/records/backups.ts";
-import { type KeepRule, keepText } from "../../../brick/cluster/records/keep-rule.ts";
 import type { MirrorRecord } from "../../../brick/cluster/records/mirrors.ts";
 import { secretOf } from "../../../brick/cluster/records/secret-record.ts";
 import { selectorText } from "../../../brick/cluster/records/selectors.ts";
 import { decodeRecoveryPoints } from "../../../brick/cluster/recovery-points.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
-import { durationText, exactDurationText } from "../../../brick/metrics/duration-text.ts";
+import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import { counted, isAre, listText } from "../counted-text.ts";
 import { revokedBetween, withoutOldSecretCredentials } from "../hosts/credential-commands.ts";
 import { seenBy } from "../projects/project-scope.ts";
 import { selectorSchedulesOf } from "../schedules/coverage.ts";
+import { ruleText, schedulesOf } from "../schedules/schedules.ts";
 import { volumesText } from "../snapshots/event-rules-snapshots.ts";
 
 /**
@@ -228,27 +228,17 @@ function journalLosses(before: ClusterState, after: ClusterState): Loss[] {
 
 /** Each schedule, or each volume's part in one, as the texts that name it and its rule. */
 function schedulesIn(state: ClusterState) {
-  const describe = (
-    key: string,
-    volumes: string,
-    keep: KeepRule,
-    backup?: { repository: string; everyMs: number },
-  ) => {
-    const place = backup && ` to ${repositoryById(state, backup.repository)?.name}`;
-    const name = `the ${backup ? "backup" : "snapshot"} schedule of ${volumes}${place ?? ""}`;
-    const every = backup ? `every ${exactDurationText(backup.everyMs)}, ` : "";
-    return [`${key} ${backup?.repository}`, { name, rule: `${every}${keepText(keep)}` }] as const;
-  };
-  const named = [...state.schedules, ...state.backupSchedules].flatMap((schedule) =>
-    schedule.uuids.map((uuid) => {
-      const backup = "repository" in schedule ? schedule : undefined;
-      return describe(uuid, `volume ${keptVolume(state, uuid)?.name}`, schedule.keep, backup);
-    }),
-  );
-  const selecting = selectorSchedulesOf(state).map(({ id, selector, keep, backup }) =>
-    describe(id, selectorText(selector), keep, backup),
-  );
-  return [...named, ...selecting];
+  return schedulesOf(state).flatMap((schedule) => {
+    const { backup } = schedule;
+    const place = backup ? ` to ${repositoryById(state, backup.repository)?.name}` : "";
+    const parts = schedule.selector
+      ? [[schedule.id, selectorText(schedule.selector)]]
+      : schedule.uuids.map((uuid) => [uuid, `volume ${keptVolume(state, uuid)?.name}`]);
+    return parts.map(([key, volumes]) => {
+      const name = `the ${backup ? "backup" : "snapshot"} schedule of ${volumes}${place}`;
+      return [`${key} ${backup?.repository}`, { name, rule: ruleText(schedule) }] as const;
+    });
+  });
 }
 
 /** Much of what is asked of a mirror becomes its `task`, and is carried out after the answer. */

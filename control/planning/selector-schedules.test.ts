@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { keptVolume, type VolumeRecord } from "../../brick/cluster/cluster-state.ts";
+import {
+  type ClusterState,
+  keptVolume,
+  type VolumeRecord,
+} from "../../brick/cluster/cluster-state.ts";
 import type { KeepRule } from "../../brick/cluster/records/keep-rule.ts";
 import type { VolumeSelector } from "../../brick/cluster/records/selectors.ts";
 import { backupProblems } from "../health/backups/backup-problems.ts";
@@ -15,11 +19,16 @@ import { pointInTimeAt } from "../state/snapshots/points-in-time.ts";
 import { BackupScene, digest, offsite } from "../state/testing/backup-scene.ts";
 import { by, green, red } from "../state/testing/snapshot-scene.ts";
 import { deletion, uuid } from "../state/testing/test-cluster.ts";
-import { backupsToBegin, periodsDue, queuedBackups, queuedSnapshots } from "./selector-planner.ts";
+import { backupsDue, periodsDue, snapshotsDue } from "./schedule-planner.ts";
 
 const hour = 3_600_000;
 const hourly = { backup: { repository: offsite, everyMs: hour } };
 const gold = { labels: { tier: "gold" } };
+
+const isQueued = ({ schedule }: { schedule?: string }) => schedule !== undefined;
+const queuedBackups = (state: ClusterState) => backupsDue(state, state.wallTimeMs).filter(isQueued);
+const queuedSnapshots = (state: ClusterState) =>
+  snapshotsDue(state, state.wallTimeMs).filter(isQueued);
 
 function schedule(selector: VolumeSelector, keep: KeepRule | null, more = {}) {
   return { type: "setSelectorSchedule", selector, keep, ...more } as const;
@@ -60,7 +69,7 @@ class Scene extends BackupScene {
   work(): string[] {
     this.queue();
     const served: string[] = [];
-    for (const due of queuedSnapshots(this.state, this.state.wallTimeMs)) {
+    for (const due of queuedSnapshots(this.state)) {
       const id = uuid(this.#next++);
       this.ok({ type: "beginSnapshot", id, kind: "scheduled", by, ...due });
       this.ok({ type: "endSnapshot", id, ok: true });
@@ -173,7 +182,7 @@ test("a secondary's volume waits for its first copy, and is not late meanwhile",
   for (const isCopied of [false, true]) {
     const mirror = { name: "m", role: "secondary", members: [{ uuid: red, isCopied }] };
     scene.state = { ...scene.state, mirrors: { m: mirror as never } };
-    const due = [...queuedSnapshots(scene.state, 0), ...queuedBackups(scene.state)];
+    const due = [...queuedSnapshots(scene.state), ...queuedBackups(scene.state)];
     assert.equal(due.filter(({ uuids }) => uuids.includes(red)).length, isCopied ? 2 : 0);
     assert.equal(/snapshot_late: volume red/.test(scene.problems().join()), isCopied);
   }
@@ -275,7 +284,7 @@ test("schedules whose backups outlast their period take turns at a volume", () =
   for (const label of ["tier", "tier=gold"]) scene.ok(schedule({ label }, rule.keep, hourly));
   const served = Array.from({ length: 6 }, () => {
     scene.queue();
-    const [first] = backupsToBegin(scene.state, scene.state.wallTimeMs);
+    const [first] = backupsDue(scene.state, scene.state.wallTimeMs);
     scene.backup([red], { ...first, scheduled: true });
     scene.wait(hour);
     return JSON.stringify(first);

@@ -1,0 +1,32 @@
+import type { ClusterState, VolumeRecord } from "../../../brick/cluster/cluster-state.ts";
+import { guestOf } from "../../../brick/cluster/records/guests.ts";
+import { hasFeature } from "../../../brick/rpc/feature-level.ts";
+import { creatorOf } from "../limits/usage.ts";
+import { snapshotVolumesMax } from "../snapshots/snapshot-schema.ts";
+
+/**
+ * A database and its log on two disks restore to a usable state only if both are of one moment. So
+ * a selector schedule takes such a group of volumes in one snapshot: the disks of a Proxmox guest,
+ * the claims of a Kubernetes namespace, or those with the same value of this label.
+ */
+const groupKey = "schedule/group";
+
+/** Splits volumes into groups, in the order of their first members. Each fits into a snapshot. */
+export function groupsAmong(state: ClusterState, volumes: readonly VolumeRecord[]) {
+  if (!hasFeature(state, "scheduleGroups")) return volumes.map((volume) => [volume]);
+  // Tenants choose their labels, and must not be able to join the group of another.
+  const groups = Map.groupBy(volumes, (volume) => `${creatorOf(volume)}\n${groupOf(volume)}`);
+  return [...groups.values()].flatMap((group) =>
+    Array.from({ length: Math.ceil(group.length / snapshotVolumesMax) }, (_, at) =>
+      group.slice(at * snapshotVolumesMax, (at + 1) * snapshotVolumesMax),
+    ),
+  );
+}
+
+function groupOf(volume: VolumeRecord): string {
+  const { [groupKey]: named, "kubernetes/namespace": namespace } = volume.labels ?? {};
+  if (named !== undefined) return `label ${named}`;
+  const guest = guestOf(volume);
+  if (guest !== undefined) return `guest ${Number.parseInt(guest, 10)}`;
+  return namespace === undefined ? `volume ${volume.uuid}` : `namespace ${namespace}`;
+}
