@@ -22,7 +22,7 @@ export const formatVersions = {
   "attachment file": 1,
   "CSI volume record": 1,
   "CSI publish context": 1,
-  "Proxmox token file": 1,
+  "token file": 1,
   "Proxmox disk record": 1,
   "Proxmox call": 1,
   "repository.json": 2,

@@ -29,6 +29,9 @@ export const exitCodeHelp = Object.entries(exitCode).reduce(
   "\nExit codes:",
 );
 
+/** A brick ends with it to be started again. endisk-brick@.service has the same number. */
+export const exitToRestart = 75;
+
 /** Ends a command with a message and an exit code, without a stack trace. */
 export class CommandError extends Error {
   override readonly name = "CommandError";
@@ -57,4 +60,13 @@ const exitCodesOfFaults: Record<AdminFault["code"], keyof typeof exitCode> = {
 
 export function exitOfFault({ code }: AdminFault): number {
   return exitCode[exitCodesOfFaults[code] ?? "failed"];
+}
+
+/** Ends a command with a fault of the API, whose code `--json` shows. */
+export class FaultError extends CommandError {
+  readonly fault: AdminFault;
+  constructor(fault: AdminFault) {
+    super(exitOfFault(fault), fault.message);
+    this.fault = fault;
+  }
 }

@@ -50,7 +50,10 @@ export interface ApiFrontOptions {
 }
 
 /** The other end of a request. */
-export type Client = Pick<ApiConnection, "address" | "localAddress" | "noteAccount">;
+export type Client = Pick<
+  ApiConnection,
+  "address" | "localAddress" | "remoteAddress" | "noteAccount"
+>;
 
 export interface ApiFront {
   readonly port: number;

@@ -6,6 +6,7 @@ import { codeNames } from "../../brick/cluster/volume-codes.ts";
 import { isWildcard, readAddress } from "../../brick/rpc/address.ts";
 import { volumeBytesMax, volumeBytesStep } from "../../brick/sizes.ts";
 import { limitsText } from "./counted-text.ts";
+import { nameSchema } from "./names.ts";
 
 /**
  * Schemas for the values that users choose. The command line, the API and the cluster's commands
@@ -25,12 +26,10 @@ export const joinTokenUses = z.int().min(1).max(joinTokenUsesMax);
 export const clientId = z.string().regex(/^[0-9a-f]{32}$/, "is not 32 lower-case hex digits");
 
 /** The name becomes part of an IQN, so it keeps to characters that RFC 3722 allows. */
-export const volumeName = z
-  .string()
-  .regex(
-    /^[a-z0-9](?:[a-z0-9.-]{0,61}[a-z0-9])?$/,
-    "is not a volume name: 1 to 63 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit",
-  );
+export const volumeName = nameSchema(
+  /^[a-z0-9](?:[a-z0-9.-]{0,61}[a-z0-9])?$/,
+  "is not a volume name: 1 to 63 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit",
+);
 
 /** The prefix that is reserved for the names of scheduled snapshots. */
 export const scheduledPrefix = "auto-";
@@ -45,12 +44,10 @@ export const lossPrefix = "before-loss-";
 /** Begins the name of the snapshot with which a rollback can be undone. */
 export const undoPrefix = "before-rollback-";
 
-export const snapshotName = z
-  .string()
-  .regex(
-    /^[A-Za-z0-9](?:[A-Za-z0-9._:-]{0,61}[A-Za-z0-9])?$/,
-    "is not a snapshot name: 1 to 63 letters, digits, '.', '_', ':' and '-', beginning and ending with a letter or digit",
-  );
+export const snapshotName = nameSchema(
+  /^[A-Za-z0-9](?:[A-Za-z0-9._:-]{0,61}[A-Za-z0-9])?$/,
+  "is not a snapshot name: 1 to 63 letters, digits, '.', '_', ':' and '-', beginning and ending with a letter or digit",
+);
 
 /** The shortest prefix accepted: long enough that a typo is unlikely to match a backup. */
 const backupDigitsMin = 6;
@@ -78,7 +75,7 @@ export const recoveryKey = z
 export function shortName(kind: "site" | "mirror" | "project" | "receiver") {
   const rule = "1 to 32 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit";
   const pattern = /^[a-z0-9](?:[a-z0-9.-]{0,30}[a-z0-9])?$/;
-  return z.string().regex(pattern, `is not a ${kind} name: ${rule}`);
+  return nameSchema(pattern, `is not a ${kind} name: ${rule}`);
 }
 
 export const siteName = shortName("site");

@@ -122,7 +122,7 @@ const readers: Record<FormatName, () => unknown> = {
   "CSI volume record": () =>
     fromFile(`volumes/${id}.json`, () => readVolumeRecord({ stateFolder: folder } as never, id)),
   "CSI publish context": () => publicationIn({ version: String(version) }),
-  "Proxmox token file": () => fromFile("fast.endisk", readTokenFile),
+  "token file": () => fromFile("fast.endisk", readTokenFile),
   "Proxmox disk record": () => fromFile(`disks/${id}.json`, () => activationsIn(folder).read(id)),
   "Proxmox call": () => requestIn(String(future)),
   "repository.json": () => fromRepositoryFile(version),

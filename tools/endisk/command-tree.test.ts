@@ -5,25 +5,10 @@ import { mayLose } from "../../control/api/client/api-call.ts";
 import { routes } from "../../control/api/http/routes.ts";
 import { commandsUnder, fullName } from "./command-line/help.ts";
 import { endiskCommands } from "./command-tree.ts";
+import { localCommands } from "./commands/local-commands.ts";
 
-/** Commands that act on the local machine, and so have no API route. */
-const local: ReadonlySet<string> = new Set([
-  "up",
-  "init",
-  "brick",
-  "doctor",
-  "disk-health",
-  "report",
-  "rescue",
-  "detach",
-  "backup-server open",
-  "csi controller",
-  "csi node",
-  "proxmox agent",
-  "setup",
-  "completion",
-  "complete",
-]);
+/** The commands without a route of their own. */
+const local = new Set([...Object.keys(localCommands), "report", "completion", "complete"]);
 
 /** The full names of all runnable subcommands, such as "volume create" and "status". */
 function namesUnder(command: Command, before = ""): string[] {

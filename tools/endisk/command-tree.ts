@@ -26,10 +26,12 @@ import { addCsi } from "./commands/csi.ts";
 import { addDoctor } from "./commands/doctor.ts";
 import { addDryRuns } from "./commands/dry-run.ts";
 import { addEvents } from "./commands/events.ts";
+import { addExistOk } from "./commands/exist-ok.ts";
 import { addAttach } from "./commands/hosts/attach.ts";
 import { addCredential } from "./commands/hosts/credential.ts";
 import { addDiscovery, addHost } from "./commands/hosts/host.ts";
 import { addJob } from "./commands/job.ts";
+import { explainLocalCommands } from "./commands/local-commands.ts";
 import { addMirror } from "./commands/mirrors/mirror.ts";
 import { addSite } from "./commands/mirrors/site.ts";
 import { addNotify } from "./commands/notify.ts";
@@ -101,5 +103,7 @@ function addAll(endisk: Command): void {
   addRescue(endisk);
   addCompletion(endisk);
   addDryRuns(endisk);
+  addExistOk(endisk);
+  explainLocalCommands(endisk);
   endisk.helpCommand("help [command]", "Show the help of a command");
 }

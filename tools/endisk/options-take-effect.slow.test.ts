@@ -37,10 +37,10 @@ const backup = { backup: "", digest: "", volume: "", takenMs: 0, lockedUntilMs: 
 /** By file, the functions that are replaced. */
 const standIns: Record<string, Record<string, StandIn>> = {
   "commands/admin.ts": {
-    ask: async ({ data, api }, route, fields) => {
+    ask: async ({ data, api, existOk }, route, fields) => {
       const value = { dryRun: true as const, losses: [], events: [] };
       if (route.startsWith("POST")) await beforeChange(route, async () => ({ ok: true, value }));
-      return recorded(reply)(route, fields, data, api);
+      return recorded(reply)(route, fields, data, api, existOk);
     },
   },
   "client/standard-input-io.ts": { askLine: () => key("Q") },
@@ -128,6 +128,8 @@ const standIns: Record<string, Record<string, StandIn>> = {
     pvesm: returning(""),
     requirePlugin: nothing,
     workingToken: passedOn,
+  },
+  "accounts/token-file-io.ts": {
     saveToken: (path, make) => make().then(() => returning(null)(path)),
   },
   "node/node-host-io.ts": { nodeHost: passedOn },
@@ -236,6 +238,8 @@ const unseen: Record<string, string> = {
   "up --supervised": "the launcher reads it",
   "upgrade --allow-pause": "it needs a machine to restart",
   "upgrade --timeout": "it needs time to pass",
+  "brick restart --allow-pause": "it needs a brick to restart",
+  "brick restart --timeout": "it needs time to pass",
 };
 
 const key = (letter: string) => `AGE-SECRET-KEY-1${letter.repeat(58)}`;

@@ -1,6 +1,6 @@
 import { CommanderError } from "commander";
 import { exitCode } from "../exit-codes.ts";
-import { failureOf } from "./command-line/failure.ts";
+import { failureOf, failureOutput } from "./command-line/failure.ts";
 import { logText, outliveReaders } from "./command-line/output-io.ts";
 import { rootCommand } from "./command-line/root-command.ts";
 import { applyVariables, withVariableNames } from "./command-line/variables.ts";
@@ -12,10 +12,13 @@ let variables = new Map<string, string>();
 
 /** Prints the reason why a command failed, and returns its exit code. */
 function report(error: unknown): number {
-  // Commander has already printed the reason, or the requested help.
-  if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : exitCode.usage;
-  const { text, exit } = failureOf(error);
-  process.stderr.write(`${logText(`endisk: ${withVariableNames(text, variables)}`, "error")}\n`);
+  const isCommanders = error instanceof CommanderError;
+  if (isCommanders && error.exitCode === 0) return exitCode.done;
+  const { text: why, exit } = failureOf(error);
+  const text = withVariableNames(why, variables);
+  // Commander has already printed the reason, or the help.
+  if (!isCommanders) process.stderr.write(`${logText(`endisk: ${text}`, "error")}\n`);
+  process.stdout.write(failureOutput(process.argv.slice(2), error, { text, exit }));
   return exit;
 }
 

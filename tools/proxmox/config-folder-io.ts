@@ -1,10 +1,9 @@
-import { hash, randomUUID, X509Certificate } from "node:crypto";
+import { hash, randomUUID } from "node:crypto";
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
-import { z } from "zod";
-import { parseVersioned, unreadableText, withVersion } from "../../brick/format-versions.ts";
-import { address, projectName } from "../../control/state/values.ts";
+import type { z } from "zod";
+import { parseTokenText, tokenFile, tokenFileText } from "../endisk/client/token-file.ts";
 import { CommandError, exitCode } from "../exit-codes.ts";
 
 /**
@@ -12,37 +11,16 @@ import { CommandError, exitCode } from "../exit-codes.ts";
  * the cluster. That file system may hang while nodes come and go, so nothing here is synchronous.
  */
 
-const tokenFile = z.object({
-  clusterId: z.string(),
-  project: projectName,
-  addresses: z.array(address).min(1),
-  token: z.string().regex(/^[!-~]+$/),
-  certificates: z.string().refine((pem) => new X509Certificate(pem)),
-});
-export type TokenFile = z.infer<typeof tokenFile>;
-
-export function apiAddressesAmong(bricks: readonly { status: string; apiAddress: string }[]) {
-  const members = bricks.filter(({ status }) => status !== "removed" && status !== "failed");
-  return members.map(({ apiAddress }) => apiAddress).sort();
-}
+const projectTokenFile = tokenFile.required({ project: true });
+export type TokenFile = z.infer<typeof projectTokenFile>;
 
 /** As `on_delete_hook` in EndiskPlugin.pm. */
 export function tokenPathOf(configFolder: string, storage: string): string {
   return join(configFolder, "priv/storage", `${storage}.endisk`);
 }
 
-export function tokenFileText(file: TokenFile): string {
-  return `${JSON.stringify(withVersion("Proxmox token file", file), null, 2)}\n`;
-}
-
-/** Throws if the text is damaged, without quoting it. */
 export function parseTokenFile(text: string, path: string): TokenFile {
-  try {
-    return tokenFile.parse(parseVersioned("Proxmox token file", text, path));
-  } catch (error) {
-    const damaged = `${path} is not what \`endisk proxmox token\` writes`;
-    throw new CommandError(exitCode.refused, unreadableText(error, damaged));
-  }
+  return parseTokenText(projectTokenFile, { text, path, writer: "endisk proxmox token" });
 }
 
 /** Null if there is no such file. */

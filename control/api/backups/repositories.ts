@@ -123,9 +123,36 @@ function withKept(asked: NewRepository, known: RepositoryRecord, old: Repository
   return { ...asked, ca, brick: brick ?? 0, bytesPerSecondMax };
 }
 
+export function existingRepository(admin: Admin, asked: NewRepository) {
+  const known = repositoryNamed(admin.state, asked.name);
+  if (known === undefined) return undefined;
+  const old = accessTo(admin, known.name, known);
+  return {
+    fields: comparedFields(known, old, withKept(asked, known, old)),
+    show: () => ({ repository: repositoryView(known), recoveryFile: "" }),
+  };
+}
+
+/** Pairs of what the repository has, and of what the request asks for. */
+function comparedFields(known: RepositoryRecord, old: RepositoryAccess, request: NewRepository) {
+  const isSame = (has: string, given: string) => isSameSecret(Buffer.from(has), Buffer.from(given));
+  return {
+    address: [known.address, request.address],
+    encrypt: [known.isEncrypted, request.encrypt],
+    endpoint: [known.endpoint, request.endpoint],
+    region: [known.region, request.region],
+    ca: [old.ca ?? "", request.ca],
+    brick: [known.brick, request.brick],
+    bytesPerSecondMax: [known.rateBytes, request.bytesPerSecondMax],
+    accessKeyId: [old.accessKeyId, request.accessKeyId],
+    secretAccessKey: [true, isSame(old.secretAccessKey, request.secretAccessKey)],
+    key: [true, isSame(old.identity, request.key ?? old.identity)],
+  } as const;
+}
+
 /** Only the recovery key allows a repository's credentials or address to be replaced. */
 async function changeRepository(admin: Admin, known: RepositoryRecord, asked: NewRepository) {
-  const { name, address, id, isEncrypted } = known;
+  const { name, id, isEncrypted } = known;
   const old = accessTo(admin, name, known);
   const request = withKept(asked, known, old);
   // A retry means that the reply with the recovery file was lost, so return the file again, unless
@@ -133,15 +160,8 @@ async function changeRepository(admin: Admin, known: RepositoryRecord, asked: Ne
   const isRepeated =
     request.key === undefined &&
     !known.isConfirmed &&
-    request.encrypt === isEncrypted &&
-    request.endpoint === known.endpoint &&
-    request.region === known.region &&
-    request.ca === (old.ca ?? "") &&
-    request.accessKeyId === old.accessKeyId &&
-    request.brick === known.brick &&
-    request.bytesPerSecondMax === known.rateBytes &&
-    isSameSecret(Buffer.from(request.secretAccessKey), Buffer.from(old.secretAccessKey));
-  if (address === request.address && isRepeated) return withRecoveryFile(admin, name);
+    Object.values(comparedFields(known, old, request)).every(([has, given]) => has === given);
+  if (isRepeated) return withRecoveryFile(admin, name);
   if (request.encrypt && !isEncrypted) {
     const message = `there is a repository ${name} already, and it is not encrypted; choose another name and address, or say --no-encrypt to change its credentials`;
     throw new Refusal("exists", message);

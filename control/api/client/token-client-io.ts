@@ -47,15 +47,7 @@ interface SendLimits {
 
 export function tokenSender({ addresses, token, certificates }: TokenCredentials) {
   const agent = new Agent({ keepAlive: true, timeout: idleMsMax, maxCachedSessions: 0 });
-  const pinned = new X509Certificate(certificates).publicKey;
-  const hasPinnedKey = (socket: TLSSocket) => {
-    const { raw } = socket.getPeerCertificate();
-    return raw !== undefined && new X509Certificate(raw).publicKey.equals(pinned);
-  };
-  const check = (socket: TLSSocket) =>
-    socket.authorized || hasPinnedKey(socket)
-      ? { authorization: `Bearer ${token}` }
-      : new NotMemberError(`${untrustedText} (${socket.authorizationError})`);
+  const check = serverCheck({ token, certificates });
   const avoidedUntilMs = new Map<string, number>();
   const unanswered = new Map(addresses.map((address) => [address, 0]));
   const count = (address: string, more: number) =>
@@ -108,4 +100,40 @@ export function tokenSender({ addresses, token, certificates }: TokenCredentials
       else next();
     }
   };
+}
+
+/**
+ * The client of a command with an API token. It keeps no connection, because a question at the
+ * terminal blocks the timer that would close it before the brick does.
+ */
+export function commandClient(credentials: TokenCredentials, deadlineMs?: number): Api {
+  const check = serverCheck(credentials);
+  const tls = { agent: false, ca: credentials.certificates };
+  const sendToBrick = async (request: ApiRequest, turn: Turn): Promise<Attempt> => {
+    const link = linkOf(request, turn, deadlineMs);
+    try {
+      const { status, body } = await sendToChecked(link.request, tls, check);
+      return replyIn(status, body);
+    } catch (error) {
+      if (!(error instanceof NotMemberError)) return link.unanswered(error);
+      const message = `the token was not sent to ${turn.address}: ${error.message}; if the cluster has a new certificate, ask for a new token file`;
+      return { ok: false, fault: { code: "refused", message, askAnother: true } };
+    }
+  };
+  return apiOver((request) =>
+    sendToAny(credentials, (turn) => sendToBrick(request, turn), request.method === "GET"),
+  );
+}
+
+/** Gives the token only to a server that has the trusted certificate. */
+function serverCheck({ token, certificates }: Omit<TokenCredentials, "addresses">) {
+  const pinned = new X509Certificate(certificates).publicKey;
+  const hasPinnedKey = (socket: TLSSocket) => {
+    const { raw } = socket.getPeerCertificate();
+    return raw !== undefined && new X509Certificate(raw).publicKey.equals(pinned);
+  };
+  return (socket: TLSSocket) =>
+    socket.authorized || hasPinnedKey(socket)
+      ? { authorization: `Bearer ${token}` }
+      : new NotMemberError(`${untrustedText} (${socket.authorizationError})`);
 }

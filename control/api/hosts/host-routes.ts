@@ -124,7 +124,7 @@ async function allHosts(admin: Admin): Promise<Host[]> {
   return hostViews(await admin.fresh(), await admin.deps.watch.activity());
 }
 
-async function showHost(admin: Admin, name: string): Promise<Host> {
+export async function showHost(admin: Admin, name: string): Promise<Host> {
   const found = (await allHosts(admin)).find((host) => host.name === name);
   if (found === undefined) throw new Refusal("not_found", `there is no host ${name}`);
   return found;

@@ -323,9 +323,11 @@ function isHttps({ isEncrypted, publicOrigin }: RequestFacts): boolean {
   return isEncrypted || publicOrigin !== null;
 }
 
-/** Refuses plain HTTP except on loopback, to protect passwords, cookies and tokens. */
-function openFault({ isEncrypted }: RequestFacts, { localAddress }: Client): CallerFault | null {
-  if (isEncrypted || isLoopback(localAddress)) return null;
+/** Refuses plain HTTP from other machines, to protect passwords, cookies and tokens. */
+function openFault({ isEncrypted }: RequestFacts, client: Client): CallerFault | null {
+  // A connection to one of the machine's own addresses comes from that address.
+  const { localAddress, remoteAddress } = client;
+  if (isEncrypted || isLoopback(localAddress) || remoteAddress === localAddress) return null;
   const message =
     "beyond this machine, this API and the dashboard answer only by https; `endisk login`, run beside a brick, prints the address";
   return { code: "forbidden", message };

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { capital } from "../../state/counted-text.ts";
 import { statusOfFault } from "../api.ts";
+import { isCreating } from "../client/api-call.ts";
 import { dryRunField, dryRunReply, hasDryRun } from "../dry-run/dry-run.ts";
 import { fault } from "../resources/cluster-resources.ts";
 import { sessionKeyHeader } from "./caller.ts";
@@ -20,6 +21,8 @@ export async function openApi(routes: RouteTable, pause: () => Promise<void>): P
   };
   const texts = z.array(z.string()).optional().describe("the protection that the change has ended");
   const warnings = schemaOf(z.object({ warnings: texts }));
+  const found = z.literal(true).optional().describe("with existOk: it was there already");
+  const existed = schemaOf(z.object({ existed: found }));
   const dryRun = schemaOf(dryRunReply);
   const paths: Record<string, Record<string, object>> = {};
   for (const [name, route] of Object.entries(routes)) {
@@ -29,7 +32,8 @@ export async function openApi(routes: RouteTable, pause: () => Promise<void>): P
     const input = hasDryRun(name, route)
       ? route.input.extend({ dryRun: dryRunField })
       : route.input;
-    const real = method === "POST" ? { allOf: [schemaOf(reply), warnings] } : schemaOf(reply);
+    const extras = isCreating(name) ? [warnings, existed] : [warnings];
+    const real = method === "POST" ? { allOf: [schemaOf(reply), ...extras] } : schemaOf(reply);
     const schema = hasDryRun(name, route) ? { anyOf: [real, dryRun] } : real;
     const content = route.isBytes
       ? { "application/octet-stream": {} }

@@ -1,6 +1,7 @@
 import { accountRoutes } from "../accounts/account-routes.ts";
 import { certificateRoutes } from "../accounts/certificate-routes.ts";
 import { credentialRoutes } from "../accounts/credential-routes.ts";
+import { withExistOk } from "../admin/existing.ts";
 import { withProblems } from "../admin/resource-problems.ts";
 import { auditRoutes } from "../audit/audit-routes.ts";
 import { backupRoutes, repositoryRoutes } from "../backups/backup-routes.ts";
@@ -21,23 +22,25 @@ import { volumeRoutes } from "../volumes/volume-routes.ts";
  * Everything that the API can do, one row each (admin/route.ts). The server, the OpenAPI
  * description and the types of all clients come from this table.
  */
-export const routes = withProblems({
-  ...clusterRoutes,
-  ...volumeRoutes,
-  ...snapshotRoutes,
-  ...snapshotDataRoutes,
-  ...repositoryRoutes,
-  ...backupRoutes,
-  ...siteRoutes,
-  ...mirrorRoutes,
-  ...brickRoutes,
-  ...upgradeRoutes,
-  ...secretRoutes,
-  ...hostRoutes,
-  ...projectRoutes,
-  ...accountRoutes,
-  ...credentialRoutes,
-  ...auditRoutes,
-  ...receiverRoutes,
-  ...certificateRoutes,
-});
+export const routes = withProblems(
+  withExistOk({
+    ...clusterRoutes,
+    ...volumeRoutes,
+    ...snapshotRoutes,
+    ...snapshotDataRoutes,
+    ...repositoryRoutes,
+    ...backupRoutes,
+    ...siteRoutes,
+    ...mirrorRoutes,
+    ...brickRoutes,
+    ...upgradeRoutes,
+    ...secretRoutes,
+    ...hostRoutes,
+    ...projectRoutes,
+    ...accountRoutes,
+    ...credentialRoutes,
+    ...auditRoutes,
+    ...receiverRoutes,
+    ...certificateRoutes,
+  }),
+);

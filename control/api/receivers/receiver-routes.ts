@@ -25,7 +25,7 @@ import {
   problems,
   time,
 } from "../resources/fields.ts";
-import { sealIvBytes, sealReceiverSecret } from "../secret-seal.ts";
+import { openReceiverSecret, sealIvBytes, sealReceiverSecret, secretFor } from "../secret-seal.ts";
 
 const afterSecondsDefault = 120;
 /** RFC 8314 §3.3: mail submission with implicit TLS. */
@@ -140,6 +140,22 @@ async function addReceiver(admin: Admin, given: NewReceiver): Promise<Receiver> 
   const settings = { id, name, kind, sealed, ca, afterMs: 1000 * afterSeconds };
   await admin.submit({ type: "addReceiver", ...settings, mail: mailSettings(given) });
   return receiverView(await freshReceiver(admin, name));
+}
+
+export function existingReceiver(admin: Admin, given: NewReceiver) {
+  const { state, node } = admin;
+  const known = state.receivers?.find(({ name }) => name === given.name);
+  if (known === undefined) return undefined;
+  const { kind, url, password, afterSeconds = afterSecondsDefault } = given;
+  const secret = openReceiverSecret(secretFor(node.secrets, state, known.sealed), known);
+  const fields = {
+    kind: [known.kind, kind],
+    [kind === "mail" ? "password" : "url"]: [secret, url ?? password ?? ""],
+    mail: [known.mail, mailSettings(given)],
+    afterSeconds: [known.afterMs / 1000, afterSeconds],
+    ca: [known.ca, given.ca && pemCertificates(given.ca).join("\n")],
+  } as const;
+  return { fields, show: () => receiverView(known) };
 }
 
 function mailSettings({ mail }: NewReceiver) {

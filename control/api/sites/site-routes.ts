@@ -154,7 +154,7 @@ async function freshSite(admin: Admin, name: string): Promise<SiteRecord> {
   return record;
 }
 
-function siteView(admin: Admin, record: SiteRecord): Site {
+export function siteView(admin: Admin, record: SiteRecord): Site {
   const { state } = admin;
   const { id, name, addresses, quotaBytes, mayTakeOver } = record;
   const mirrors = mirrorNamesOf(state, id);

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { nameSchema } from "../names.ts";
 
 /** Schemas for the users and API tokens of the HTTP API. */
 
@@ -15,19 +16,15 @@ export const sealedKey = z
   .max(2 * certificateCharactersMax)
   .regex(/^(?:[0-9a-f]{2})+$/, "lower-case hex digits");
 
-export const userName = z
-  .string()
-  .regex(
-    /^[a-z0-9](?:[a-z0-9._-]{0,30}[a-z0-9])?$/,
-    "is not a user name: 1 to 32 of a-z, 0-9, '.', '_' and '-', beginning and ending with a letter or digit",
-  );
+export const userName = nameSchema(
+  /^[a-z0-9](?:[a-z0-9._-]{0,30}[a-z0-9])?$/,
+  "is not a user name: 1 to 32 of a-z, 0-9, '.', '_' and '-', beginning and ending with a letter or digit",
+);
 
-export const apiTokenName = z
-  .string()
-  .regex(
-    /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
-    "is not a name for a token: 1 to 63 letters, digits, '.', '_' and '-', beginning and ending with a letter or digit",
-  );
+export const apiTokenName = nameSchema(
+  /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/,
+  "is not a name for a token: 1 to 63 letters, digits, '.', '_' and '-', beginning and ending with a letter or digit",
+);
 
 export const tokenClientId = z.string().regex(/^[0-9a-f]{32}$/, "is not an id of 32 hex digits");
 

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { pemCertificates } from "../accounts/account-schema.ts";
+import { nameSchema } from "../names.ts";
 
 /** Schemas and limits for repositories and backups. */
 
@@ -10,12 +11,10 @@ const caCharactersMax = 8192;
 const minute = 60_000;
 const day = 24 * 3_600_000;
 
-export const repositoryName = z
-  .string()
-  .regex(
-    /^[a-z0-9](?:[a-z0-9.-]{0,30}[a-z0-9])?$/,
-    "is not a name for a repository: 1 to 32 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit",
-  );
+export const repositoryName = nameSchema(
+  /^[a-z0-9](?:[a-z0-9.-]{0,30}[a-z0-9])?$/,
+  "is not a name for a repository: 1 to 32 of a-z, 0-9, '-' and '.', beginning and ending with a letter or digit",
+);
 
 export const repositoryAddress = z
   .string()

@@ -36,17 +36,18 @@ export interface FoundCluster {
   brickFolders: string[];
 }
 
+/** The addresses that the user has named, if any. */
+export function givenAddresses({ api, data }: ClusterOptions): string[] | undefined {
+  // --data overrides ENDISK_API, so that a forgotten variable cannot select another cluster.
+  const given = api ?? (data === undefined ? process.env.ENDISK_API || undefined : undefined);
+  const from = api === undefined ? "ENDISK_API" : "--api";
+  return given?.split(",").map((text) => addressHere(parseOption(from, text, addressSchema)));
+}
+
 export function findCluster(options: ClusterOptions): FoundCluster {
   const folder = options.data ?? dataFolderDefault;
-  // --data overrides ENDISK_API, so that a forgotten variable cannot select another cluster.
-  const fromEnvironment =
-    options.data === undefined ? process.env.ENDISK_API || undefined : undefined;
-  const given = options.api ?? fromEnvironment;
-  const from = options.api === undefined ? "ENDISK_API" : "--api";
-  if (given !== undefined) {
-    const addresses = given
-      .split(",")
-      .map((text) => addressHere(parseOption(from, text, addressSchema)));
+  const addresses = givenAddresses(options);
+  if (addresses !== undefined) {
     const folders = [...bricksHere(options), ...addresses.flatMap(rememberedFolder)];
     const ours = folders.filter((brick) => hasApiAt(brick, addresses));
     // The folder may contain only a copy of the secret. If the user named it, no other secret is
@@ -59,7 +60,7 @@ export function findCluster(options: ClusterOptions): FoundCluster {
       return { addresses, brickFolders: ours, ...found, ...othersIn(ours, found) };
     throw new CommandError(
       exitCode.refused,
-      `no cluster secret for ${given}: give the folder of one of its bricks with --data`,
+      `no cluster secret for ${addresses}: give the folder of one of its bricks with --data, or name a token file in ENDISK_TOKEN_FILE`,
     );
   }
   const bricks = bricksHere(options);
@@ -69,17 +70,17 @@ export function findCluster(options: ClusterOptions): FoundCluster {
   }
   if (found === null) {
     const [installed] = options.data === undefined && bricks.length === 0 ? installedBricks() : [];
-    const none = `no cluster in ${folder}: give --data DIR or --api HOST:PORT`;
+    const none = `no cluster in ${folder}: give --data DIR or --api HOST:PORT, or name a token file in ENDISK_TOKEN_FILE`;
     throw new CommandError(exitCode.unavailable, installed ? missingBrickText(installed) : none);
   }
   const identities = bricks.map((brick) => readIdentity(brick)!);
   // Peer addresses saved at join time may be stale, so a local brick's own address wins.
-  const addresses = new Map(identities.map(({ number, api }) => [number, addressHere(api)]));
+  const byNumber = new Map(identities.map(({ number, api }) => [number, addressHere(api)]));
   for (const { number, apiAddress } of identities.flatMap(({ peers }) => peers)) {
-    if (!addresses.has(number)) addresses.set(number, apiAddress);
+    if (!byNumber.has(number)) byNumber.set(number, apiAddress);
   }
   const secrets = { ...found, ...othersIn(bricks, found) };
-  return { addresses: [...addresses.values()], brickFolders: bricks, ...secrets };
+  return { addresses: [...byNumber.values()], brickFolders: bricks, ...secrets };
 }
 
 /** The bricks in the folder that was given, else in the default folder, else the installed ones. */

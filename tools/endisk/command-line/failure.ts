@@ -1,9 +1,11 @@
+import { CommanderError } from "commander";
 import { z } from "zod";
 import { UnknownVersionError } from "../../../brick/format-versions.ts";
 import { errorCodeOf } from "../../../brick/platform/linux/error-code-io.ts";
 import { shortages } from "../../../brick/platform/shortages.ts";
+import { printableJson } from "../../../brick/printable.ts";
 import { SecretFileError } from "../../../control/api/api-secret-io.ts";
-import { CommandError, exitCode } from "../../exit-codes.ts";
+import { CommandError, exitCode, FaultError } from "../../exit-codes.ts";
 import { BrickStartError } from "./brick-options.ts";
 import { UsageError } from "./options.ts";
 
@@ -15,6 +17,9 @@ export interface Failure {
 
 /** Turns any error of a command into text. */
 export function failureOf(error: unknown): Failure {
+  if (error instanceof CommanderError) {
+    return { text: error.message.replace(/^error: /, ""), exit: exitCode.usage };
+  }
   if (error instanceof UsageError) return { text: error.message, exit: exitCode.usage };
   if (error instanceof CommandError) return { text: error.message, exit: error.exit };
   if (error instanceof UnknownVersionError) return { text: error.message, exit: exitCode.failed };
@@ -22,6 +27,28 @@ export function failureOf(error: unknown): Failure {
   if (error instanceof BrickStartError) return { text: error.message, exit: exitOfStart(error) };
   if (error instanceof z.ZodError) return { text: schemaFault(error), exit: exitCode.usage };
   return systemFailure(error) ?? ownFault(error);
+}
+
+/** The API's code for a failure that has none from the API. */
+const codesOfExits: Readonly<Record<number, string>> = {
+  [exitCode.usage]: "invalid",
+  [exitCode.unavailable]: "unavailable",
+  [exitCode.notFound]: "not_found",
+  [exitCode.conflict]: "conflict",
+  [exitCode.refused]: "refused",
+  [exitCode.inUse]: "in_use",
+  [exitCode.unhealthy]: "unhealthy",
+};
+
+/**
+ * What a failed command prints to standard output: with `--json` an error in the API's form, and
+ * else nothing. The arguments are searched, because the failure may be that they do not parse.
+ */
+export function failureOutput(args: readonly string[], error: unknown, failure: Failure): string {
+  if (args.find((word) => word === "--json" || word === "--") !== "--json") return "";
+  const { text: message, exit } = failure;
+  const code = error instanceof FaultError ? error.fault.code : (codesOfExits[exit] ?? "failed");
+  return `${printableJson({ error: { code, message, exit } })}\n`;
 }
 
 function exitOfStart(error: BrickStartError): number {

@@ -4,26 +4,26 @@ import { printableJson } from "../../../brick/printable.ts";
 import {
   dryRunAt,
   type FieldsOf,
+  hasExisted,
   type InputOf,
+  isCreating,
   type ReplyOf,
   type RouteName,
   warningsIn,
 } from "../../../control/api/client/api-call.ts";
-import { apiClient } from "../../../control/api/client/api-client-io.ts";
-import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
-import { type ClusterOptions, dataFolderDefault, findCluster } from "../client/find-cluster-io.ts";
-import { startingBricks } from "../client/starting-bricks-io.ts";
+import { CommandError, exitCode, FaultError } from "../../exit-codes.ts";
+import { connect } from "../client/connect-io.ts";
+import { type ClusterOptions, dataFolderDefault } from "../client/find-cluster-io.ts";
 import { failureOf } from "../command-line/failure.ts";
 import { clusterOptionsHeading } from "../command-line/help.ts";
+import { sayNote } from "../command-line/output-io.ts";
 import { beforeChange } from "./dry-run.ts";
 
 /** Shared by all commands that talk to a running cluster. */
 
-/** How long a command waits for a local brick that is still starting. */
-const startMsMax = 60_000;
-
 export interface AdminOptions extends ClusterOptions {
   json?: boolean;
+  existOk?: boolean;
 }
 
 export function withClusterOptions(command: Command): Command {
@@ -33,7 +33,7 @@ export function withClusterOptions(command: Command): Command {
       `data directory of \`endisk up\` or of a brick (default: ${dataFolderDefault})`,
     ),
     new Option("--api <HOST:PORT,...>", "API address of one or more bricks (default: ENDISK_API)"),
-    new Option("--json", "print the answer as JSON"),
+    new Option("--json", "print the answer, or the error, as JSON"),
   ];
   for (const option of options) command.addOption(option.helpGroup(clusterOptionsHeading));
   return command;
@@ -45,14 +45,12 @@ export async function ask<Name extends RouteName>(
   route: Name,
   ...fields: FieldsOf<Name>
 ): Promise<ReplyOf<Name>> {
-  const cluster = findCluster(options);
-  const isStarting = startingBricks(cluster.brickFolders, startMsMax, (line) => {
-    process.stderr.write(`endisk: ${line}\n`);
-  });
-  const api = apiClient({ ...cluster, by: personHere(), isStarting });
-  if (route.startsWith("POST")) await beforeChange(route, () => dryRunAt(api, route, fields[0]));
-  const reply = await api(route, ...fields);
-  if (!reply.ok) throw new CommandError(exitOfFault(reply.fault), reply.fault.message);
+  const api = await connect(options, { by: personHere() });
+  const given = options.existOk && isCreating(route) ? { ...fields[0], existOk: true } : fields[0];
+  if (route.startsWith("POST")) await beforeChange(route, () => dryRunAt(api, route, given));
+  const reply = await api(route, ...([given] as FieldsOf<Name>));
+  if (!reply.ok) throw new FaultError(reply.fault);
+  if (hasExisted(reply.value)) sayNote("it exists already, and is as asked; nothing was changed");
   for (const text of warningsIn(reply)) process.stderr.write(`endisk: warning: ${text}\n`);
   return reply.value;
 }

@@ -7,9 +7,9 @@ import { rebalanceModes } from "../../../brick/cluster/records/settings.ts";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
-import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { mirrorModeNames } from "../../../control/api/resources/mirror-resources.ts";
-import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
+import { connect } from "../client/connect-io.ts";
+import type { ClusterOptions } from "../client/find-cluster-io.ts";
 import { type Candidate, completionOf, type ValuePlace } from "../command-line/completion.ts";
 import { parseOption } from "../command-line/options.ts";
 import {
@@ -162,8 +162,7 @@ async function valuesAt(place: ValuePlace, words: readonly string[]): Promise<Ca
   const names = key === undefined ? null : sources[key]!;
   if (names === null) return [];
   try {
-    const cluster = findCluster(clusterOptionsIn(words));
-    return await names(apiClient({ ...cluster, deadlineMs: answerMsMax }));
+    return await names(await connect(clusterOptionsIn(words), { deadlineMs: answerMsMax }));
   } catch {
     // No cluster is reachable. Offer nothing, since an error message would garble the prompt.
     return [];

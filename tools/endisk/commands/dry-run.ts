@@ -4,7 +4,7 @@ import { printableJson } from "../../../brick/printable.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import type { DryRun } from "../../../control/api/dry-run/dry-run.ts";
-import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
+import { CommandError, exitCode, FaultError } from "../../exit-codes.ts";
 import { askLine } from "../client/standard-input-io.ts";
 import { clusterOptionsHeading, commandsUnder, fullName } from "../command-line/help.ts";
 
@@ -65,7 +65,7 @@ export async function beforeChange(route: RouteName, dryRun: () => Promise<Admin
   const reply = await dryRun();
   if (reply.ok) return showLosses(reply.value);
   if (!reply.fault.message.startsWith('unknown field "dryRun"')) {
-    throw new CommandError(exitOfFault(reply.fault), reply.fault.message);
+    throw new FaultError(reply.fault);
   }
   const tooOld = "the brick runs a version without dry runs, and cannot tell what would be lost";
   if (pending.isDryRun) throw new CommandError(exitCode.conflict, `${tooOld}; nothing was changed`);

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { Job } from "../../../control/api/resources/cluster-resources.ts";
 import { clientId } from "../../../control/state/values.ts";
-import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
+import { exitCode, FaultError } from "../../exit-codes.ts";
 import { timeText } from "../command-line/health-text.ts";
 import { parseOption } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
@@ -50,7 +50,7 @@ export async function waitForResult(options: AdminOptions, started: Job): Promis
   stopNoting();
   const { error, result = {} } = job;
   if (error === undefined || options.json === true) print(options, job, () => resultText(result));
-  if (error !== undefined) throw new CommandError(exitOfFault(error), error.message);
+  if (error !== undefined) throw new FaultError(error);
   if (result.damagedCount) process.exitCode = exitCode.unhealthy;
 }
 

@@ -5,6 +5,7 @@ import type { Api } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { sendWithSecret } from "../../../control/api/client/http-client-io.ts";
 import { outputOf, runProgram } from "../../linux/run-program-io.ts";
+import { connect, tokenInUse } from "../client/connect-io.ts";
 import { type ClusterOptions, findCluster } from "../client/find-cluster-io.ts";
 import { configurationPath } from "../command-line/configuration.ts";
 import { readIdentity } from "../data-folder/brick-identity-io.ts";
@@ -80,9 +81,13 @@ async function inventory(): Promise<string> {
 
 /** Rejects if this machine knows no cluster. */
 export async function collectCluster(collect: Collect, options: ClusterOptions): Promise<void> {
-  const cluster = findCluster(options);
-  const api = apiClient({ ...cluster, deadlineMs: answerMsMax });
-  await Promise.all([collectState(collect, api), collectBricks(collect, api, cluster)]);
+  const api = await connect(options, { deadlineMs: answerMsMax });
+  const why = "the traces and metrics of each brick need the secret; run this on a brick's machine";
+  const bricks =
+    tokenInUse(options) === null
+      ? collectBricks(collect, api, findCluster(options))
+      : collect("bricks", () => Promise.reject(new Error(why)));
+  await Promise.all([collectState(collect, api), bricks]);
 }
 
 async function collectState(collect: Collect, api: Api): Promise<void> {

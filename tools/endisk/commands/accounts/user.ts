@@ -5,11 +5,14 @@ import { apiTokenName, userName } from "../../../../control/state/accounts/accou
 import { timeText } from "../../command-line/health-text.ts";
 import { parseOption, parseOptional, wholeNumberSchema } from "../../command-line/options.ts";
 import { table } from "../../command-line/table.ts";
-import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts";
+import { type AdminOptions, askAndPrint, print, withClusterOptions } from "../admin.ts";
 import { commandLine, withRevoked } from "../hosts/credential.ts";
 import { givenProject, type ProjectOptions, roleText } from "../project.ts";
+import { newTokenFile, saveToken } from "./token-file-io.ts";
 
 /** Commands that manage the users and tokens of the dashboard and the HTTP API. */
+
+type TokenOptions = ProjectOptions & { role: string; days?: string; out?: string };
 
 const daysSchema = wholeNumberSchema(1, 3650);
 
@@ -63,12 +66,19 @@ export function addApiToken(endisk: Command): void {
     .option("--role <ROLE>", "what the program may do: viewer, operator or admin", "viewer")
     .option("--project <PROJECT>", "confine the role to this project")
     .option("--days <N>", "days until the token expires (default: never)")
-    .action(async (given: string, options: ProjectOptions & { role: string; days?: string }) => {
+    .option("--out <FILE>", "write a token file, with which `endisk` works on another machine")
+    .action(async (given: string, options: TokenOptions) => {
       const name = parseOption("NAME", given, apiTokenName);
       const role = parseOption("--role", options.role, z.enum(roles));
       const days = parseOptional("--days", options.days, daysSchema) ?? undefined;
       const fields = { name, role, days, project: givenProject(options) };
-      await askAndPrint(options, "POST /v1/api-tokens", fields, (made) => made.token);
+      const { out } = options;
+      if (out === undefined) {
+        return askAndPrint(options, "POST /v1/api-tokens", fields, (made) => made.token);
+      }
+      await saveToken(out, () => newTokenFile(options, fields));
+      const next = `copy ${out} to the other machine, and name it there in ENDISK_TOKEN_FILE`;
+      print(options, { name, file: out }, () => next);
     });
 
   withClusterOptions(token.command("list").description("List the tokens")).action(

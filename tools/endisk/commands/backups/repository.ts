@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { z } from "zod";
 import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
+import { hasExisted } from "../../../../control/api/client/api-call.ts";
 import type { Repository, StoreCheck } from "../../../../control/api/resources/backup-resources.ts";
 import {
   backupRate,
@@ -184,6 +185,10 @@ async function create(given: string, options: CreateOptions): Promise<void> {
     file?.remove();
     throw error;
   });
+  if (hasExisted(made)) {
+    file?.remove();
+    return print(options, made, () => repositoriesText([made.repository]));
+  }
   if (options.accessTokens !== undefined && dependsOnOneServer(asked.secretAccessKey)) {
     sayNote(
       `each backup lies on one backup server alone, and is lost with it; for safety, forget ${name} and create it on two or more new backup servers`,

@@ -7,7 +7,8 @@ import { CommandError, exitCode } from "../../../exit-codes.ts";
 import type { Attached } from "../../../linux/attach/attach-volume-io.ts";
 import type { HostMachine } from "../../../linux/attach/host-machine-io.ts";
 import { runProgram } from "../../../linux/run-program-io.ts";
-import { bricksHere, findCluster } from "../../client/find-cluster-io.ts";
+import { clusterAddresses, tokenInUse } from "../../client/connect-io.ts";
+import { bricksHere } from "../../client/find-cluster-io.ts";
 import { askLine } from "../../client/standard-input-io.ts";
 import {
   addressHere,
@@ -74,7 +75,7 @@ export function addAttachToken(volume: Command): void {
       const minutes = parseOption("--minutes", options.minutes, tokenMinutesSchema);
       const made = await ask(options, "POST /v1/volumes/{name}/attach-tokens", { name, minutes });
       if (process.stdout.isTTY && !options.json) {
-        const from = findCluster(options).addresses[0]!.replace(`:${apiPortDefault}`, "");
+        const from = clusterAddresses(options)[0]!.replace(`:${apiPortDefault}`, "");
         const within = counted(made.minutes, "minute");
         process.stdout.write(
           `On the host, within ${within}: endisk attach ${name} --from ${from}\n`,
@@ -93,7 +94,7 @@ async function attach(given: string, options: AttachOptions): Promise<void> {
     from,
     isGuest: options.guest ?? false,
     findCluster: () => {
-      if (options.api || bricksHere(options).length > 0) return findCluster(options).addresses;
+      if (options.api || hasCredential(options)) return clusterAddresses(options);
       throw new UsageError("no brick runs on this machine: name one with --from ADDRESS");
     },
     getToken: async () => {
@@ -109,6 +110,10 @@ async function attach(given: string, options: AttachOptions): Promise<void> {
   print(options, attached, () => attachedText(attached));
 }
 
+function hasCredential(options: AttachOptions): boolean {
+  return tokenInUse(options) !== null || bricksHere(options).length > 0;
+}
+
 /** Accepts HOST, HOST:PORT, and an IPv6 address with or without brackets. */
 function apiAddressOf(given: string): string {
   const text = withDefaultPort(given, apiPortDefault);
@@ -122,7 +127,7 @@ async function tokenText(name: string, from: string[], options: AttachOptions): 
     if (text === null) throw new UsageError(`--token-file ${tokenFile} is missing`);
     return text;
   }
-  const known = bricksHere(options).length > 0 ? findCluster(options).addresses : [];
+  const known = hasCredential(options) ? clusterAddresses(options) : [];
   if (!from.every((address) => known.includes(address))) return askLine("Token: ");
   return (await ask(options, "POST /v1/volumes/{name}/attach-tokens", { name, minutes: 5 })).token;
 }

@@ -1,20 +1,16 @@
-import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { readPrivateFile } from "../../../../control/api/api-secret-io.ts";
 import { tokenClient } from "../../../../control/api/client/token-client-io.ts";
 import { copiesMax, projectName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode, exitOfFault } from "../../../exit-codes.ts";
-import { NewFile } from "../../../linux/held-name-io.ts";
 import { outputOf, runProgram } from "../../../linux/run-program-io.ts";
 import { bindToken } from "../../../proxmox/cluster.ts";
 import {
-  apiAddressesAmong,
   parseTokenFile,
   proxmoxIdOf,
   readTokenFile,
   storageTypes,
   type TokenFile,
-  tokenFileText,
   tokenPathOf,
   writeTokenFile,
 } from "../../../proxmox/config-folder-io.ts";
@@ -22,6 +18,7 @@ import { storageName, tokenNameOf } from "../../../proxmox/names.ts";
 import { withExamples } from "../../command-line/help.ts";
 import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
 import { optionName, parseSettings, settingSchemas } from "../../command-line/volume-settings.ts";
+import { newTokenFile, saveToken } from "../accounts/token-file-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 import { addProxmoxAgent, withConfigFolder } from "./proxmox-agent.ts";
 
@@ -93,17 +90,6 @@ async function writeToken(given: string, options: TokenOptions & { out?: string 
     { project, file: out },
     () => `copy ${out} to one node of Proxmox, and run there: ${next}`,
   );
-}
-
-/** A token is shown only once, so its file is opened first. */
-async function saveToken(out: string, make: () => Promise<TokenFile>): Promise<void> {
-  if (existsSync(out)) throw new UsageError(`--out ${out} exists; choose a new file`);
-  const file = new NewFile(out);
-  const token = await make().catch((error: unknown) => {
-    file.remove();
-    throw error;
-  });
-  file.write(tokenFileText(token));
 }
 
 /** It can be repeated, and then changes the settings that are given. */
@@ -233,14 +219,6 @@ async function makeToken(options: TokenOptions, project: string): Promise<TokenF
   if (!(await hasProject(options, project))) {
     await ask(options, "POST /v1/projects", { name: project, copiesMax });
   }
-  const { pem: certificates } = await ask(options, "GET /v1/certificate").catch(
-    (error: CommandError) => {
-      if (error.exit !== exitCode.notFound) throw error;
-      return ask(options, "POST /v1/certificate/make");
-    },
-  );
-  const { clusterId, bricks } = await ask(options, "GET /v1/status");
   const fields = { name, role: "operator", project, replace: hasToken || undefined } as const;
-  const { token } = await ask(options, "POST /v1/api-tokens", fields);
-  return { clusterId, project, addresses: apiAddressesAmong(bricks), token, certificates };
+  return { ...(await newTokenFile(options, fields)), project };
 }
