@@ -3,9 +3,11 @@ import { test } from "node:test";
 import type { Command } from "commander";
 import { mayLose } from "../../control/api/client/api-call.ts";
 import { routes } from "../../control/api/http/routes.ts";
-import { commandsUnder, fullName } from "./command-line/help.ts";
+import { commandsUnder, fullName, helpOf } from "./command-line/help.ts";
+import { commandRows, overview } from "./command-table.ts";
 import { endiskCommands } from "./command-tree.ts";
 import { localCommands } from "./commands/local-commands.ts";
+import { rootCommand } from "./root-command.ts";
 
 /** The commands without a route of their own. */
 const local = new Set([...Object.keys(localCommands), "report", "completion", "complete"]);
@@ -57,5 +59,14 @@ test("the help of every command with --off says which option is required without
       description.endsWith("(required unless --off)"),
     );
     assert.ok(isSaid, setting.name());
+  }
+});
+
+test("the overview lists what the loaded commands are, and each row loads its command", async () => {
+  assert.equal(helpOf(overview()), helpOf(endiskCommands()));
+  const all = new Map(commandsUnder(endiskCommands()).map((it) => [fullName(it), helpOf(it)]));
+  for (const { name, load } of commandRows) {
+    const alone = rootCommand([await load()]).commands.find((it) => it.name() === name)!;
+    for (const it of commandsUnder(alone)) assert.equal(helpOf(it), all.get(fullName(it)));
   }
 });

@@ -5,6 +5,9 @@ import { keepCompiledCode } from "./runtime/compiled-code-io.js";
 keepCompiledCode();
 // Without a listener, this signal opens the debugger of Node.js to every user of the machine.
 process.on("SIGUSR1", () => {});
+const [first = "", ...others] = process.argv.slice(2);
 // `endisk up` is two processes; the long-lived supervisor loads as little as possible.
-const isSupervisor = process.argv[2] === "up" && !process.argv.includes("--supervised");
-await import(isSupervisor ? "./up/up-supervisor-io.ts" : "./program.ts");
+const isSupervisor = first === "up" && !others.includes("--supervised");
+const isOverview = others.length === 0 && /^(?:--help|-h|help|--version|-V)$/.test(first);
+if (isOverview) (await import("./command-table.ts")).overview().parse();
+else await import(isSupervisor ? "./up/up-supervisor-io.ts" : "./program.ts");

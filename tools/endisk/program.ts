@@ -2,8 +2,9 @@ import { CommanderError } from "commander";
 import { exitCode } from "../exit-codes.ts";
 import { failureOf, failureOutput } from "./command-line/failure.ts";
 import { logText, outliveReaders } from "./command-line/output-io.ts";
-import { rootCommand } from "./command-line/root-command.ts";
 import { applyVariables, withVariableNames } from "./command-line/variables.ts";
+import { commandRows } from "./command-table.ts";
+import { rootCommand } from "./root-command.ts";
 import { settleForLittleMemory } from "./runtime/memory-settings.ts";
 
 /** The one executable: reads the command line and runs one command. */
@@ -22,14 +23,16 @@ function report(error: unknown): number {
   return exit;
 }
 
-/** The CSI driver and the Proxmox agent run on every node, so they load no other commands. */
+/** Loads only the command that is called. A wrong name, `help` and `complete` need all of them. */
 async function loadCommands() {
   const [group, verb] = process.argv.slice(2);
+  const row = commandRows.find(({ name }) => name === group);
+  if (row === undefined) return (await import("./command-tree.ts")).endiskCommands();
+  // The CSI driver and the Proxmox agent run on every node.
   const isAgent = group === "proxmox" && verb === "agent";
-  if (group !== "csi" && !isAgent) return (await import("./command-tree.ts")).endiskCommands();
-  settleForLittleMemory();
-  if (!isAgent) return rootCommand((await import("./commands/csi.ts")).addCsi);
-  return rootCommand((await import("./commands/proxmox/proxmox-agent.ts")).addProxmoxAgent);
+  if (group === "csi" || isAgent) settleForLittleMemory();
+  if (!isAgent) return rootCommand([await row.load()]);
+  return rootCommand([(await import("./commands/proxmox/proxmox-agent.ts")).addProxmoxAgent]);
 }
 
 outliveReaders();
