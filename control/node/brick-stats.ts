@@ -160,6 +160,8 @@ const statsSchema = z.object({
   levels: z.object({ oldest: count, newest: count }),
   /** The build that a restart would run. It is absent unless a package runs the brick. */
   installed: installedBuild.optional(),
+  /** Something starts the brick again if it is asked to restart. */
+  isRestartable: z.literal(true).optional(),
   /** The iSCSI sessions of the portal, and how many it takes. Absent while it is closed. */
   sessions: z.object({ count, max: count }).optional(),
   /** The memory budget of the process (0 means no limit), and its resident size. */
@@ -320,6 +322,7 @@ export function brickStats(node: StatsSources): BrickStats {
     build: node.build,
     levels: { oldest, newest },
     installed: node.installation?.build(),
+    isRestartable: node.installation && true,
     sessions: node.sessions?.(),
     memoryBytes: node.memory.budgetBytes,
     residentBytes: node.memory.residentBytes(),

@@ -16,7 +16,7 @@ export const installedBuild = z.object({
 });
 export type InstalledBuild = z.infer<typeof installedBuild>;
 
-/** The package and the service manager that run a brick. */
+/** What runs a brick: the package with its service manager, or `endisk up`. */
 export interface Installation {
   /** The build that the brick would run after a restart, or undefined if that is not known. */
   build(): InstalledBuild | undefined;

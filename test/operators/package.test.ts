@@ -81,16 +81,23 @@ test("a brick takes its options from endisk.conf, and refuses a wrong line", asy
   assert.equal(JSON.parse(await a.sh("endisk brick show 1 --json")).memoryBytesMax, 400 * MiB);
 });
 
-test("a backup folder is read-only to the brick until the line in the error is added", async () => {
-  const create = "endisk repository create usb --at /srv/usb --brick 1 --no-encrypt";
-  await a.sh("install -d -o endisk /srv/usb");
-  await assert.rejects(a.sh(create), /ReadWritePaths=-FOLDER .* `systemctl edit endisk-brick@`/);
-  await a.sh("systemctl edit --runtime --stdin endisk-brick@", {
-    input: "[Service]\nReadWritePaths=-/srv/usb\n",
-  });
-  await a.sh(`systemctl restart ${unit}`);
-  await untilServing();
-  await a.sh(`${create}; test -s /srv/usb/repository.json`);
+test("a backup folder needs only its owner, also if it is mounted while the brick runs", async () => {
+  const pid = await property("MainPID");
+  await a.sh("mkdir /srv/usb /mnt/nas; mount -t tmpfs -o mode=755 nas /mnt/nas");
+  for (const [name, folder] of Object.entries({ usb: "/srv/usb", nas: "/mnt/nas" })) {
+    const create = `endisk repository create ${name} --at ${folder} --brick 1 --no-encrypt`;
+    await assert.rejects(a.sh(create), /permission denied/);
+    await a.sh(`chown endisk: ${folder}; ${create}; test -s ${folder}/repository.json`);
+  }
+  assert.equal(await property("MainPID"), pid);
+  await a.sh("install -d -o endisk /usr/backup");
+  await assert.rejects(a.sh("endisk repository create usr --at /usr/backup"), /below \/usr/);
+});
+
+test("`endisk brick restart` has systemd start the brick again", async () => {
+  const pid = await property("MainPID");
+  assert.match(await a.sh("endisk brick restart --allow-pause"), /restarted brick 1/);
+  assert.notEqual(await property("MainPID"), pid);
 });
 
 test("bash completes commands, and the man pages have subcommands, options and keys", async () => {

@@ -208,8 +208,6 @@ test("a disk that answers no read holds up neither the agent nor its own removal
     ${write(source, "kept")}`);
   const sessionCount = await countSessions();
   await admin.sh(`install -d -o endisk /srv/usb; cd /srv/usb
-    printf '[Service]\\nReadWritePaths=/srv/usb\\n' | systemctl edit --runtime --stdin endisk-brick@
-    systemctl restart endisk-brick@srv-disk1; until endisk brick can-stop 2; do sleep 1; done
     endisk repository create usb --at $PWD --brick 1 --no-encrypt --recovery-file /recovery.txt
     id=$(endisk backup create fast.${source} --to usb | grep -Eom1 '[0-9a-f]{64}')
     rm -r blocks/*; endisk backup restore $id --volume fast.${disk} || [ $? = ${exitCode.unhealthy} ]`);

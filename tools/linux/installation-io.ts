@@ -3,12 +3,15 @@ import { parseVersioned } from "../../brick/format-versions.ts";
 import { type Installation, installedBuild } from "../../control/node/installed-build.ts";
 
 /**
- * The package that runs this brick, or undefined if none does. The package's unit names the
- * `build.json` of the installed build in ENDISK_INSTALLED_BUILD.
+ * The package or supervisor that runs this brick, or undefined if none does. The package's unit
+ * names the `build.json` of the installed build in ENDISK_INSTALLED_BUILD.
  */
-export function installationHere(restart: () => void): Installation | undefined {
+export function installationHere(
+  restart: () => void,
+  isSupervised: boolean,
+): Installation | undefined {
   const path = process.env.ENDISK_INSTALLED_BUILD;
-  if (!path) return undefined;
+  if (!path) return isSupervised ? { build: () => undefined, restart } : undefined;
   const build = () => {
     try {
       return readInstalledBuild(path);

@@ -8,7 +8,7 @@ const faults: Readonly<Record<string, readonly [StoreFault, string]>> = {
   EPERM: ["denied", "permission denied: change the owner or mode of the folder"],
   EROFS: [
     "denied",
-    "its file system is read-only: mount it for writing; for bricks that systemd runs, add ReadWritePaths=-FOLDER under [Service] with `systemctl edit endisk-brick@`, and restart them",
+    "its file system is read-only: mount it for writing; bricks that systemd runs cannot write below /usr, /boot or /etc",
   ],
   ENOTDIR: ["wrong", "a part of the path is a file or a symbolic link, where a folder belongs"],
   ELOOP: ["wrong", "it is a symbolic link, which END does not follow: remove it"],

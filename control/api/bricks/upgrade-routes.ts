@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { brickOf } from "../../../brick/cluster/cluster-state.ts";
+import { brickOf, isReachable } from "../../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import { levelRefusal } from "../../../brick/rpc/feature-level.ts";
@@ -12,24 +12,36 @@ import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import type { AllStats } from "../admin/views.ts";
-import { about, brickNumber } from "../resources/fields.ts";
+import { about, brickNumber, count } from "../resources/fields.ts";
 
-/** The steps of a rolling upgrade. Each may be repeated, so an upgrade needs no state. */
+/** The steps of a rolling upgrade or restart. Each may be repeated, so neither needs any state. */
+
+const allowPause = about(z.boolean().default(false), "even if too few machines are left to serve");
+const restarting = z.object({
+  bricks: about(z.array(brickNumber), "the bricks that restart now"),
+  pausing: about(z.array(z.string()), "the volumes with one copy, which may pause meanwhile"),
+});
 
 export const upgradeRoutes = {
   "POST /v1/bricks/{number}/upgrade": route({
     summary: "Restart those bricks of a brick's machine that do not run the build installed there",
     role: "admin",
     commands: ["upgrade"],
+    input: z.object({ number: brickNumber, allowPause }),
+    reply: restarting,
+    act: upgradeMachine,
+  }),
+  "POST /v1/bricks/{number}/restart": route({
+    summary: "Restart a brick, if all volumes with several copies stay served meanwhile",
+    role: "admin",
+    commands: ["brick restart"],
     input: z.object({
       number: brickNumber,
-      allowPause: about(z.boolean().default(false), "even if too few machines are left to serve"),
+      boot: about(count.optional(), "only if this is still its boot: the call is safe to repeat"),
+      allowPause,
     }),
-    reply: z.object({
-      bricks: about(z.array(brickNumber), "the bricks that restart now"),
-      pausing: about(z.array(z.string()), "the volumes with one copy, which may pause meanwhile"),
-    }),
-    act: upgradeMachine,
+    reply: restarting,
+    act: restartBrick,
   }),
   "POST /v1/upgrade/finish": route({
     summary: "Raise the feature level to the newest; older builds cannot run after that",
@@ -41,20 +53,55 @@ export const upgradeRoutes = {
   }),
 };
 
-async function upgradeMachine(admin: Admin, input: { number: number; allowPause: boolean }) {
-  const { number, allowPause } = input;
-  if (brickOf(await admin.fresh(), number) === undefined) {
-    throw new Refusal("not_found", `there is no brick ${number}`);
-  }
+interface RestartRequest {
+  readonly number: number;
+  readonly boot?: number | undefined;
+  readonly allowPause: boolean;
+}
+
+async function upgradeMachine(admin: Admin, { number, allowPause }: RestartRequest) {
+  await freshBrick(admin, number);
   const stats = await admin.stats();
-  const { state } = admin;
-  const [, machineOf] = domainsOf(state).levels;
-  const bricks = bricksToRestart(stats).filter((other) => machineOf(other) === machineOf(number));
+  const [, machineOf] = domainsOf(admin.state).levels;
+  const isThere = (other: number) => machineOf(other) === machineOf(number);
+  // Without its report, a brick would pass for one that needs no restart.
+  const silent = Object.values(admin.state.bricks)
+    .filter((brick) => brick.number === number || (isReachable(brick) && isThere(brick.number)))
+    .flatMap((brick) => (stats.has(brick.number) ? [] : brick.number));
+  if (silent.length > 0) throw new Refusal("unavailable", `no answer from ${bricksText(silent)}`);
+  const bricks = bricksToRestart(stats).filter(isThere);
   if (bricks.length === 0) return { bricks, pausing: [] };
+  return restartIfSafe(admin, stats, bricks, allowPause);
+}
+
+async function restartBrick(admin: Admin, { number, boot, allowPause }: RestartRequest) {
+  await freshBrick(admin, number);
+  const stats = await admin.stats();
+  const { boot: bootNow } = await freshBrick(admin, number);
+  if (bootNow > (boot ?? bootNow)) return { bricks: [], pausing: [] };
+  const report = stats.get(number);
+  if (report === undefined) throw new Refusal("unavailable", `no answer from brick ${number}`);
+  if (!report.isRestartable && report.installed === undefined) {
+    const why =
+      "neither the Debian package nor `endisk up` runs it, so nothing would start it again";
+    throw new Refusal("conflict", `cannot restart brick ${number}: ${why}`);
+  }
+  return restartIfSafe(admin, stats, [number], allowPause);
+}
+
+async function freshBrick(admin: Admin, number: number) {
+  const brick = brickOf(await admin.fresh(), number);
+  if (brick === undefined) throw new Refusal("not_found", `there is no brick ${number}`);
+  return brick;
+}
+
+/** The bricks are on one machine, and come back with the build that is installed there. */
+async function restartIfSafe(admin: Admin, stats: AllStats, bricks: number[], allowPause: boolean) {
+  const { state } = admin;
   const named = bricksText(bricks);
-  const { build, levels } = stats.get(bricks[0]!)!.installed!;
-  const unfit = levelRefusal(state.level, levels);
-  if (unfit !== null) throw new Refusal("conflict", `${named} cannot run ${build}: ${unfit}`);
+  const { installed } = stats.get(bricks[0]!)!;
+  const unfit = installed && levelRefusal(state.level, installed.levels);
+  if (unfit) throw new Refusal("conflict", `${named} cannot run ${installed.build}: ${unfit}`);
   const facts = { state, stats };
   const avoidable = avoidableObstacles(facts, bricks);
   const obstacles = allowPause ? avoidable : stopObstacles(facts, bricks);

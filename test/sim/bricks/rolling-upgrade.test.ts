@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FeatureLevels } from "../../../brick/rpc/feature-level.ts";
 import { grainBytes, KiB } from "../../../brick/sizes.ts";
-import { serveRestart } from "../../../control/node/installed-build.ts";
+import { brickStatsMessage } from "../../../control/node/brick-stats.ts";
+import { type InstalledBuild, serveRestart } from "../../../control/node/installed-build.ts";
 import { applyEntry } from "../../../control/state/committed-entry.ts";
 import { sized } from "../../tiers/run-size.ts";
 import { SimCluster } from "../sim-cluster.ts";
@@ -157,19 +158,53 @@ test("a brick with a build older than the cluster's level stops and says what to
 
 test("an upgrade that would pause hosts restarts nothing, unless that is allowed", async () => {
   const cluster = await SimCluster.start({ bricks: 2 });
-  const node = cluster.node(1);
-  let restarts = 0;
-  const installation = {
-    build: () => ({ build: "next", levels: nextBuild }),
-    restart: () => (restarts += 1),
-  };
-  Object.assign(node, { installation });
-  serveRestart(node.calls, node.platform.clock, installation);
+  const restarts = install(cluster, 1, { build: "next", levels: nextBuild });
   await cluster.poll(() => isReady(cluster));
   const route = "POST /v1/bricks/{number}/upgrade";
   assert.match(await cluster.refusal(route, { number: 1 }), /cannot stop: .*--allow-pause/);
   await cluster.run(2000);
-  assert.equal(restarts, 0);
+  assert.equal(restarts.count, 0);
   await cluster.api(route, { number: 1, allowPause: true });
-  await cluster.until(() => restarts === 1);
+  await cluster.until(() => restarts.count === 1);
 });
+
+test("an upgrade does not pass over a brick whose report is late", async () => {
+  const cluster = await SimCluster.start();
+  const restarts = install(cluster, 3, { build: "next", levels: nextBuild });
+  await cluster.poll(() => isReady(cluster));
+  const { network } = cluster.world;
+  network.filter = (_from, to, { type }) => to !== 3 || type !== brickStatsMessage.type;
+  const route = "POST /v1/bricks/{number}/upgrade";
+  assert.match(await cluster.refusal(route, { number: 3 }), /^unavailable: no answer from brick 3/);
+  network.filter = () => true;
+  assert.deepEqual((await cluster.api(route, { number: 3 })).bricks, [3]);
+  await cluster.until(() => restarts.count === 1);
+});
+
+test("a brick restarts once for each boot, and only if it is safe and will be started", async () => {
+  const cluster = await SimCluster.start();
+  const route = "POST /v1/bricks/{number}/restart";
+  const restarts = install(cluster, 2);
+  const { boot } = cluster.state.bricks[3]!;
+  assert.match(await cluster.refusal(route, { number: 3 }), /^conflict: .* nothing would start/);
+  cluster.crash(3);
+  await cluster.until(() => cluster.state.bricks[3]!.status === "down");
+  const paused = await cluster.refusal(route, { number: 2, allowPause: true });
+  assert.match(paused, /^unavailable: brick 2 cannot stop/);
+  await cluster.bringBack(3);
+  await cluster.poll(() => isReady(cluster));
+  assert.deepEqual((await cluster.api(route, { number: 3, boot })).bricks, []);
+  assert.equal(restarts.count, 0);
+  assert.deepEqual((await cluster.api(route, { number: 2 })).bricks, [2]);
+  await cluster.until(() => restarts.count === 1);
+});
+
+/** Lets a brick be restarted into `build`, and counts how often it asks for that. */
+function install(cluster: SimCluster, brick: number, build?: InstalledBuild) {
+  const node = cluster.node(brick);
+  const restarts = { count: 0 };
+  const installation = { build: () => build, restart: () => (restarts.count += 1) };
+  Object.assign(node, { installation });
+  serveRestart(node.calls, node.platform.clock, installation);
+  return restarts;
+}

@@ -20,7 +20,7 @@ const verbsByGroup: Readonly<Record<string, string>> = {
   "": "force-quorum upgrade",
   "api-token": "add remove",
   backup: "accept-loss cancel delete schedule",
-  brick: "drain remove",
+  brick: "drain remove restart",
   certificate: "make set",
   credential: "revoke",
   "discovery chap": "clear set",

@@ -30,6 +30,7 @@ import {
   openBrickNode,
 } from "../../../control/node/brick-node.ts";
 import { askAllStats } from "../../../control/node/brick-stats.ts";
+import type { Installation } from "../../../control/node/installed-build.ts";
 import { handOverWork } from "../../../control/node/planned-stop.ts";
 import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
@@ -40,7 +41,6 @@ import { type Portal, startPortal } from "../../../iscsi/portal.ts";
 import { connectionLimitsFor } from "../../../iscsi/session/connection-limits.ts";
 import { exitCode } from "../../exit-codes.ts";
 import { disksUnder } from "../../linux/disks-io.ts";
-import { installationHere } from "../../linux/installation-io.ts";
 import {
   type BrickOptions,
   BrickStartError,
@@ -89,7 +89,7 @@ const segmentFilesMax = 65_536;
  */
 export async function startBrick(
   options: BrickOptions,
-  restart: () => void,
+  installation: Installation | undefined,
 ): Promise<RunningBrick> {
   // No other user may read the files of this process or its workers, whatever the folder's mode.
   process.umask(0o077);
@@ -103,7 +103,7 @@ export async function startBrick(
     latencies.set(kind, new LatencyHistogram());
   let authority: ClusterAuthority | null = null;
   const node = await openNode(options, folder, peers, {
-    installation: installationHere(restart),
+    installation,
     siteNetwork: sites.network,
     onState: (state) => authority?.onState(state),
     onOutOfServiceChange: () => authority?.notify(),

@@ -3,7 +3,7 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import type { MemoryRuntime } from "../../../brick/memory/memory-budget.ts";
 import { backoffMs } from "../../../brick/platform/pause.ts";
-import { exitCode } from "../../exit-codes.ts";
+import { exitCode, exitToRestart } from "../../exit-codes.ts";
 
 /** Runs each brick of `endisk up` as a process, and restarts it when it dies. */
 
@@ -100,6 +100,10 @@ export class Supervisor {
     const { number } = child.brick;
     child.process = null;
     if (this.#stopping || child.isDropped) return;
+    if (code === exitToRestart) {
+      this.#spawn(child);
+      return;
+    }
     const hopeless = code === exitCode.usage || code === exitCode.refused;
     if (hopeless || !this.#restart) {
       const why = hopeless ? "" : " (--no-restart)";

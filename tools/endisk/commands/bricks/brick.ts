@@ -7,8 +7,9 @@ import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import type { Brick } from "../../../../control/api/resources/cluster-resources.ts";
 import { bricksText as bricksNamed } from "../../../../control/state/counted-text.ts";
 import { failureDomain, machineName } from "../../../../control/state/values.ts";
-import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { CommandError, exitCode, exitToRestart } from "../../../exit-codes.ts";
 import { shellUnit } from "../../../linux/brick-units.ts";
+import { installationHere } from "../../../linux/installation-io.ts";
 import { installedBricks, missingBrickText } from "../../../linux/installed-bricks-io.ts";
 import { recordOwnDisk, refuseBareMountPoint } from "../../bootstrap/brick-record-io.ts";
 import { budgetInContainer, requireOutsideImage } from "../../bootstrap/container-io.ts";
@@ -60,11 +61,10 @@ import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "
 import { bricksText } from "../status.ts";
 import { pinsEndedText } from "../volumes/volume-pin.ts";
 import { waitForJob } from "../wait-for-job.ts";
+import { addRestart } from "./restart.ts";
 import { pausingText } from "./upgrade-plan.ts";
 
 const tokenLookEveryMs = 20;
-/** The package's unit starts a brick again that exits with this code, EX_TEMPFAIL. */
-const exitToRestart = 75;
 
 export interface BrickCommandOptions extends ProxyOptions, SitePortOptions {
   data?: string;
@@ -305,6 +305,7 @@ export function addBrick(endisk: Command): void {
   )
     .option("--whole-machine", "together with all other bricks of its machine, as for a reboot")
     .action(canStop);
+  addRestart(brick);
   withClusterOptions(
     brick
       .command("drain <NUMBER>")
@@ -414,17 +415,18 @@ async function runBrick(options: BrickOptions, supervised: boolean): Promise<voi
   let exit: number = exitCode.done;
   let deadline: StopDeadline;
   try {
-    const upgrade = Promise.withResolvers<string>();
-    const stopAsked = Promise.race([stopRequest(supervised), upgrade.promise]);
+    const restartAsked = Promise.withResolvers<string>();
+    const stopAsked = Promise.race([stopRequest(supervised), restartAsked.promise]);
     const restart = () => {
       exit = exitToRestart;
-      upgrade.resolve("it restarts into the installed build");
+      restartAsked.resolve("it was asked to restart");
     };
+    const installation = installationHere(restart, supervised);
     const { startBrick } = await import("../../server/brick-process.ts");
     const start = async () => {
       const token = readIdentity(dataFolder) === null ? options.join?.token : undefined;
       if (supervised && token !== undefined && "file" in token) await tokenGiven(token.file);
-      return withBootstrap(options, (completed) => startBrick(completed, restart));
+      return withBootstrap(options, (completed) => startBrick(completed, installation));
     };
     const started = await Promise.race([start(), stopAsked.then(() => null)]);
     if (started === null) deadline = new StopDeadline(log);

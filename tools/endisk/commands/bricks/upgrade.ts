@@ -1,42 +1,26 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { hasFeature } from "../../../../brick/rpc/feature-level.ts";
-import { hostsReturnMs } from "../../../../control/node/volume-users.ts";
-import { bricksText } from "../../../../control/state/counted-text.ts";
-import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { askRecoveryKey } from "../../client/cluster-recovery-key-io.ts";
 import { withExamples } from "../../command-line/help.ts";
-import { parseOption } from "../../command-line/options.ts";
-import { sayLine } from "../../command-line/output-io.ts";
-import { durationSchema } from "../../command-line/time-options.ts";
 import { recoveryKeyNotice } from "../../keys/recovery-key-io.ts";
-import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
-import {
-  nextToUpgrade,
-  outcomeText,
-  pausingText,
-  problemKey,
-  upgradeObstacle,
-} from "./upgrade-plan.ts";
+import { ask, print } from "../admin.ts";
+import { type RollingOptions, restartInTurn, withRollingOptions } from "./rolling-restart.ts";
+import { nextToUpgrade, outcomeText, upgradeObstacle } from "./upgrade-plan.ts";
 
 /**
- * A rolling upgrade: restart one machine's bricks, wait until the cluster has recovered, and go on.
- * What is left to do follows from the status, so an interrupted upgrade is simply run again.
+ * A rolling upgrade restarts the bricks of one machine after the other. What is left to do follows
+ * from the status, so an interrupted upgrade is simply run again.
  */
 
-const pollEveryMs = 1000;
-
-type UpgradeOptions = AdminOptions & { finish?: boolean; allowPause?: boolean; timeout: string };
+type UpgradeOptions = RollingOptions & { finish?: boolean };
 
 export function addUpgrade(endisk: Command): void {
   const upgrade = endisk
     .command("upgrade")
     .description("Restart one machine after the other into the build that is installed on it")
-    .option("--allow-pause", "go on even if too few machines, or only full ones, are left to serve")
-    .option("--timeout <DURATION>", "stop if a machine's turn takes longer than this", "10m")
     .option("--finish", "raise the feature level; after that there is no way back");
   withExamples(
-    withClusterOptions(upgrade),
+    withRollingOptions(upgrade),
     ["apt install ./endisk_VERSION_amd64.deb", "on every machine; it restarts nothing"],
     ["endisk upgrade", "on any machine"],
     ["endisk upgrade --finish", "once you are content with the new build"],
@@ -60,80 +44,17 @@ export function addUpgrade(endisk: Command): void {
 }
 
 async function upgradeMachines(options: UpgradeOptions): Promise<void> {
-  const timeoutMs = parseOption("--timeout", options.timeout, durationSchema);
-  let status = await ask(options, "GET /v1/status");
-  const known = new Set(status.health.problems.map(problemKey));
-  const obstacle = upgradeObstacle(status, known);
-  if (obstacle !== null) {
-    throw new CommandError(exitCode.unhealthy, `${obstacle}; nothing was restarted`);
-  }
-  const restarted: number[] = [];
-  for (let next = nextToUpgrade(status); next !== undefined; next = nextToUpgrade(status)) {
+  const { status, restarted } = await restartInTurn(options, "upgrade", (now) => {
+    const next = nextToUpgrade(now);
+    if (next === undefined) return undefined;
     const { number, machine, installedBuild } = next;
-    const turn = { machine: machine ?? `brick ${number}`, untilMs: performance.now() + timeoutMs };
     const input = { number, allowPause: options.allowPause === true };
-    const { bricks, pausing } = await retry(turn, () => {
-      return ask(options, "POST /v1/bricks/{number}/upgrade", input);
-    });
-    if (bricks.length > 0) say(turn, `restarting ${bricksText(bricks)} into ${installedBuild}`);
-    if (pausing.length > 0) say(turn, pausingText(pausing));
-    status = await recovery(options, turn, number, known);
-    say(turn, "done");
-    restarted.push(...bricks);
-  }
-  print(options, { restarted, bricks: status.bricks }, () => outcomeText(status, restarted));
-}
-
-/** One machine's part of the upgrade. */
-interface Turn {
-  readonly machine: string;
-  readonly untilMs: number;
-}
-
-function say({ machine }: Turn, line: string): void {
-  sayLine(`${machine}: ${line}`, process.stderr);
-}
-
-/**
- * Waits until the brick runs the installed build, and the cluster has been well for long enough
- * that hosts have their paths to it again.
- */
-function recovery(options: AdminOptions, turn: Turn, number: number, known: ReadonlySet<string>) {
-  return retry(turn, async () => {
-    const wellUntilMs = performance.now() + hostsReturnMs;
-    for (;;) {
-      const status = await ask(options, "GET /v1/status");
-      const obstacle = upgradeObstacle(status, known, number);
-      if (obstacle !== null) throw new CommandError(exitCode.unavailable, obstacle);
-      if (performance.now() >= wellUntilMs) return status;
-      await sleep(pollEveryMs);
-    }
+    return {
+      name: machine ?? `brick ${number}`,
+      into: ` into ${installedBuild}`,
+      order: () => ask(options, "POST /v1/bricks/{number}/upgrade", input),
+      obstacle: (later, known) => upgradeObstacle(later, known, number),
+    };
   });
-}
-
-/** Waits are part of every restart, so only a reason that lasts this long is shown. */
-const quietMs = 15_000;
-
-/** Repeats `step` while it fails as unavailable. At the end of the turn, the upgrade stops. */
-async function retry<Value>(turn: Turn, step: () => Promise<Value>): Promise<Value> {
-  let saidAtMs = performance.now();
-  let said = "";
-  for (;;) {
-    try {
-      return await step();
-    } catch (error) {
-      if (!(error instanceof CommandError) || error.exit !== exitCode.unavailable) throw error;
-      const nowMs = performance.now();
-      if (nowMs >= turn.untilMs) {
-        const how = "see `endisk status`, and `journalctl -t endisk` there; then run this again";
-        const message = `the upgrade stops at ${turn.machine}: ${error.message}; ${how}`;
-        throw new CommandError(exitCode.failed, message);
-      }
-      if (error.message !== said && nowMs - saidAtMs >= quietMs) {
-        [said, saidAtMs] = [error.message, nowMs];
-        say(turn, `waiting, because ${said}`);
-      }
-    }
-    await sleep(pollEveryMs);
-  }
+  print(options, { restarted, bricks: status.bricks }, () => outcomeText(status, restarted));
 }
