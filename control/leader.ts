@@ -37,6 +37,7 @@ import {
 } from "./membership/membership.ts";
 import type { Recoveries } from "./membership/recovery.ts";
 import { planGc } from "./planning/gc-planner.ts";
+import { MountLeases } from "./planning/mount-leases.ts";
 import { type PlannedChange, planViews } from "./planning/view-planner.ts";
 import { planVoters, voterCommands } from "./planning/voters.ts";
 import type { RaftPort } from "./raft/raft-port.ts";
@@ -105,6 +106,7 @@ export class Leadership {
   /** True while verdicts are in flight. Where all disks are slow, that takes long. */
   #isJudging = false;
   readonly #snapshots: SnapshotKeeper;
+  readonly #mounts = new MountLeases();
   /** Null until this leader has applied all earlier commits. */
   #clusterTime: ClusterClock | null = null;
   #pending: PendingKeepalive[] = [];
@@ -377,6 +379,7 @@ export class Leadership {
     for (const command of destructionsDue(state, nowMs, this.#shortSinceMs ?? nowMs)) {
       this.#propose(command);
     }
+    for (const command of this.#mounts.deletionsDue(state, this.#nowMs())) this.#propose(command);
   }
 
   #review(state: ClusterState): void {

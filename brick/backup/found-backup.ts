@@ -27,9 +27,18 @@ export interface FoundBackup {
   uuid: string;
 }
 
-/** Describes the complete backups, newest first. Those whose record is unreadable come last. */
-export async function foundBackups(repository: Repository): Promise<FoundBackup[]> {
-  return describeBackups(repository, await repository.backupsOfAnyVersion());
+/** With this many digits, an id is not also the start of a digest or a volume's name by chance. */
+const tellingId = /^[0-9a-f]{8,32}$/;
+
+/**
+ * Describes the complete backups, newest first. Those whose record is unreadable come last. If
+ * `wanted` is the start of an id, no other record is opened.
+ */
+export async function foundBackups(repository: Repository, wanted = ""): Promise<FoundBackup[]> {
+  const isWanted = (name: string) => backupIdOf(name).startsWith(wanted);
+  const named = tellingId.test(wanted) ? await repository.backupsOfAnyVersion(isWanted) : [];
+  const backups = named.length > 0 ? named : await repository.backupsOfAnyVersion();
+  return describeBackups(repository, backups);
 }
 
 /** Like `foundBackups`, for backups that have been listed already. */

@@ -54,7 +54,7 @@ async function call(port: number, clusterSecret: Buffer): Promise<string> {
   const wanted = { method: "GET", path: "/", body: "", by: "", timeoutMs: hangMsMax } as const;
   const address = `127.0.0.1:${port}`;
   const reply = await sendWithSecret({ ...wanted, address, clusterSecret });
-  return reply.body;
+  return String(reply.body);
 }
 
 /** Sends a request as a browser does, without the pre-shared key, but with a proof header. */

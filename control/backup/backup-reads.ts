@@ -14,8 +14,8 @@ import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts"
 import type { RepositoryKeys } from "./repository-keys.ts";
 
 /**
- * Reads backup data for volumes that are being restored. A gateway on any brick sends its reads to
- * the one brick that serves the repository. The reply is big-endian:
+ * Reads backup data for restores and mounts. Any brick sends its reads to the one brick that
+ * serves the repository. The reply is big-endian:
  *
  *     status[1] = 0, kind[count] (`grainKind`), the data of the grains that have any
  *     status[1] = 1, the reason in UTF-8
@@ -79,7 +79,12 @@ export class BackupReads implements BackupSource {
   /** Opens the backup from which the volume is being restored. */
   async open({ restore }: VolumeRecord): Promise<VolumeBackup> {
     assert(restore !== undefined);
-    const { repository, backup, sizeBytes } = restore;
+    return this.openBackup(restore);
+  }
+
+  /** The first read locks the backup for a few days. */
+  openBackup(chosen: { repository: string; backup: string; sizeBytes: number }): VolumeBackup {
+    const { repository, backup, sizeBytes } = chosen;
     const from = { repository, backup };
     return {
       sizeBytes,

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { backupDigitsForm, backupDigitsMin } from "../../brick/backup/backup-choice.ts";
 import { deviceClasses } from "../../brick/cluster/brick-reports.ts";
 import { bytesPerSecondMin, iopsMin } from "../../brick/cluster/records/io-limits.ts";
 import { splitLabel } from "../../brick/cluster/records/labels.ts";
@@ -49,14 +50,18 @@ export const snapshotName = nameSchema(
   "is not a snapshot name: 1 to 63 letters, digits, '.', '_', ':' and '-', beginning and ending with a letter or digit",
 );
 
-/** The shortest prefix accepted: long enough that a typo is unlikely to match a backup. */
-const backupDigitsMin = 6;
 /** The first digits of a backup's id or digest. */
 export const backupDigits = z
   .string()
   .regex(
-    new RegExp(`^[0-9a-f]{${backupDigitsMin},64}$`),
+    backupDigitsForm,
     `is not the id or digest of a backup: write at least its first ${backupDigitsMin} digits, as in 60c5cc2c`,
+  );
+export const backupOrVolume = z
+  .string()
+  .refine(
+    (text) => backupDigitsForm.test(text) || volumeName.safeParse(text).success,
+    "is neither the name of a volume, nor the id or digest of a backup",
   );
 
 /** The private age encryption key from a recovery file. Messages never show it. */

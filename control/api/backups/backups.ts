@@ -1,4 +1,10 @@
-import { chooseBackup } from "../../../brick/backup/backup-choice.ts";
+import {
+  chooseBackup,
+  findBackup,
+  isOfPresent,
+  isOfVolume,
+  type VolumeMeant,
+} from "../../../brick/backup/backup-choice.ts";
 import { backupIdStart } from "../../../brick/backup/backup-record.ts";
 import type { FoundBackup } from "../../../brick/backup/found-backup.ts";
 import { backupsInUse } from "../../../brick/cluster/backups-in-use.ts";
@@ -30,6 +36,7 @@ import { selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import { wrongLockLength } from "../../state/snapshots/snapshot-schema.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
+import type { GivenTime } from "../read-time.ts";
 import {
   type Backup,
   type BackupSchedule,
@@ -37,6 +44,7 @@ import {
   backupView,
 } from "../resources/backup-resources.ts";
 import { timeOf } from "../resources/fields.ts";
+import { requirePast } from "../snapshots/point-in-time.ts";
 import { selectionView } from "../snapshots/selectors.ts";
 import { checkFit } from "../space/fit.ts";
 import { restoreDomainNeed, restoreNeed } from "../space/space-needs.ts";
@@ -131,12 +139,33 @@ export async function cancelBackups(admin: Admin, name: string, volumes: readonl
 export async function listBackups(admin: Admin, name: string, volume?: string) {
   const found = await work(admin, await freshRepository(admin, name), { name: "list" });
   if (volume === undefined) return found;
-  const { clusterId } = admin.state;
-  const uuid = volumeCalled(admin.state, volume)?.uuid ?? volume;
-  return found.filter(
-    (backup) =>
-      backup.volume === volume || (backup.uuid === uuid && backup.clusterId === clusterId),
-  );
+  const meant = volumeMeant(admin.state, volume);
+  return found.filter((backup) => isOfVolume(backup, meant));
+}
+
+export function volumeMeant(
+  state: ClusterState,
+  name: string,
+  volume = volumeCalled(state, name),
+): VolumeMeant {
+  return { name, present: volume && { clusterId: state.clusterId, uuid: volume.uuid } };
+}
+
+/** Finds the backup that a restore by this name and time would take. */
+export async function showBackup(admin: Admin, repository: string, name: string, at?: GivenTime) {
+  const backups = await listBackups(admin, repository);
+  if (at) await requirePast(admin, name, at.lastMs);
+  const found = findBackup(backups, volumeMeant(admin.state, name), at?.lastMs);
+  if (!found.ok) throw new Refusal(found.code, `repository ${repository} ${found.why}`);
+  return { ...backupView(repository, found.backup), ...namesakeWarning(admin, name, found.backup) };
+}
+
+/** Says so if the backup is not of the volume that has its name now. */
+export function namesakeWarning({ state }: Admin, name: string, backup: FoundBackup) {
+  const meant = volumeMeant(state, name);
+  if (!meant.present || backup.volume !== name || isOfPresent(backup, meant)) return {};
+  const whose = backup.clusterId === state.clusterId ? "an earlier" : "another cluster's";
+  return { warnings: [`this backup is of ${whose} volume ${name}, not of the present one`] };
 }
 
 /** Whether this cluster made the backup, and has destroyed its volume since. */
@@ -320,8 +349,8 @@ async function addedBytes(
 }
 
 /** A project can read what is restored into it. Returns why that needs a decision, or null. */
-function projectDoubt(
-  { state, requester }: Admin,
+export function projectDoubt(
+  { state, requester }: Pick<Admin, "state" | "requester">,
   { clusterId, uuid, takenMs }: FoundBackup,
   project: string,
 ): string | null {

@@ -60,7 +60,7 @@ export function apiOver(send: Send): Api {
 
 /** These routes delete and replace nothing, so a client need not try them in a dry run first. */
 const onlyAdding =
-  /^POST \/v1\/(?:session.*|volumes|snapshots|backups|sites|mirrors|projects|receivers|settings|rebalance|login-links|(?:join|site)-tokens|.*\/(?:attach-tokens|clone|restore|lock|confirm|test|verify|digests|limit|use))$/;
+  /^POST \/v1\/(?:session.*|volumes|snapshots|backups|sites|mirrors|mounts|projects|receivers|settings|rebalance|login-links|(?:join|site)-tokens|.*\/(?:attach-tokens|clone|restore|lock|confirm|test|verify|digests|limit|use|renew))$/;
 
 /** Whether the route can delete or replace more than a setting, or the caller's own session. */
 export function mayLose(route: string): boolean {
@@ -120,7 +120,8 @@ function requestOf(route: RouteName, fields: object): ApiRequest {
 }
 
 /** Reads a brick's answer. Throws if it is not JSON. */
-export function replyIn(status: number, text: string): AdminReply<unknown> {
+export function replyIn(status: number, text: string | Buffer): AdminReply<unknown> {
+  if (typeof text !== "string") return { ok: true, value: text };
   const value = JSON.parse(text);
   return status === 200 ? { ok: true, value } : { ok: false, fault: value.error as AdminFault };
 }

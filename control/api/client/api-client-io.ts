@@ -14,6 +14,8 @@ const quickConnectMs = 1000;
 const startingAgainMs = 100;
 /** The deadline of calls that access a repository, perhaps many times over the internet. */
 const storeDeadlineMs = 5 * 60_000;
+/** A brick waits half a minute for a block of a backup. */
+const dataDeadlineMs = 40_000;
 
 interface ApiClientOptions {
   /** "HOST:PORT" of bricks' api ports; the first that answers is used. */
@@ -127,11 +129,13 @@ export function linkOf(request: ApiRequest, { address, isQuick }: Turn, deadline
     const why = `${address}: ${whyUnreached(error)}`;
     return faultReply("unavailable", uncertainText(why, route));
   };
-  return { request: { ...request, address, timeoutMs, connectMs, onSend }, unanswered };
+  const isData = route.endsWith("/data");
+  return { request: { ...request, address, timeoutMs, connectMs, onSend, isData }, unanswered };
 }
 
 function deadlineMsOf(route: string): number {
-  if (/ \/v1\/backups|^POST \/v1\/repositories/.test(route)) return storeDeadlineMs;
+  if (/ \/v1\/backups|^POST \/v1\/(?:repositories|mounts$)/.test(route)) return storeDeadlineMs;
+  if (route.endsWith("/data")) return dataDeadlineMs;
   // Listing sites may call each of them.
   return route.startsWith("POST") || route === "GET /v1/sites"
     ? changeDeadlineMs

@@ -1,5 +1,6 @@
+import { hash } from "node:crypto";
 import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
-import type { RequestOptions } from "node:https";
+import type { Agent, RequestOptions } from "node:https";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import { parseAddress } from "../../../brick/rpc/address.ts";
 import { replyBytesMax } from "../call-limits.ts";
@@ -26,6 +27,8 @@ interface HttpRequest {
   readonly timeoutMs: number;
   /** A shorter timeout for the TLS handshake, as a frozen brick accepts TCP but never replies. */
   readonly connectMs?: number;
+  /** The request reads a volume's data. Many follow, so its connection is kept. */
+  readonly isData?: boolean;
   /** Called before the request leaves. Until then, the brick cannot have seen it. */
   onSend?(): void;
 }
@@ -38,7 +41,8 @@ export interface MemberRequest extends HttpRequest {
 
 export interface HttpReply {
   readonly status: number;
-  readonly body: string;
+  /** A Buffer only if a request for data has succeeded. */
+  readonly body: string | Buffer;
 }
 
 /** The server at the address cannot prove that it is a brick of the cluster. */
@@ -57,6 +61,8 @@ export function sendWithSecret(asked: MemberRequest): Promise<HttpReply> {
     agent: false,
     minVersion: "TLSv1.3",
     ciphers: memberCipher,
+    // An agent shares a connection only among requests that have the same text here.
+    sessionIdContext: hash("sha256", psk).slice(0, 32),
     pskCallback: () => ({ psk, identity: memberIdentity }),
   };
   return sendToChecked(asked, options, (socket) => {
@@ -87,6 +93,7 @@ export async function sendToChecked(
   const options: TlsOptions = {
     ...parseAddress(address),
     ...tls,
+    ...(asked.isData && { agent: dataAgent() }),
     method,
     path,
     signal: AbortSignal.timeout(timeoutMs),
@@ -116,5 +123,16 @@ export async function sendToChecked(
   const reply = await promise;
   const answer = await readBody(reply, replyBytesMax);
   if (answer === null) throw new Error(`the answer is larger than ${replyBytesMax} bytes`);
-  return { status: reply.statusCode ?? 0, body: answer.toString("utf8") };
+  const status = reply.statusCode ?? 0;
+  return { status, body: asked.isData && status === 200 ? answer : answer.toString("utf8") };
+}
+
+/** Shorter than the 5 s after which a brick closes an idle connection. */
+const idleMsMax = 3000;
+let agent: Agent | undefined;
+
+function dataAgent(): Agent {
+  const options = { keepAlive: true, timeout: idleMsMax, maxCachedSessions: 0 };
+  agent ??= new (process.getBuiltinModule("node:https").Agent)(options);
+  return agent;
 }

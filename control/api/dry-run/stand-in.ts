@@ -127,6 +127,7 @@ function backupsStandIn({ backups, number }: BrickNode, trial: Trial): BrickNode
   };
   return only(backups, [], {
     work: only(backups.work, [], { ask: ask as typeof backups.work.ask }),
+    reads: only(backups.reads, [], { openBackup: end }),
     keys: only(backups.keys, ["accessTo"], {
       // The key of a new repository exists only in the copy of the state.
       seal: (owner, access) =>

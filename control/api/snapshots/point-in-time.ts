@@ -228,7 +228,7 @@ function undoName(admin: Admin, uuid: string): string {
   return name;
 }
 
-async function chosenPoint(
+export async function chosenPoint(
   admin: Admin,
   { name, snapshot, at }: PointChoice,
 ): Promise<{ source: VolumeRecord; point: PointInTime }> {
@@ -257,13 +257,17 @@ function pointIn(
   return { takenMs, ...volumes[source.uuid]! };
 }
 
-async function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number) {
+export async function requirePast(admin: Admin, name: string, atMs: number): Promise<void> {
   const isAfter = (nowMs: number) => atMs > nowMs + clockSlackMs;
   const knownMs = Math.max(admin.wallMs(), admin.state.wallTimeMs);
   if (isAfter(knownMs) && isAfter(await admin.agreedWallMs(atMs))) {
     const message = `volume ${name} cannot go to ${timeOf(atMs)}: that time is in the future`;
     throw new Refusal("invalid", message);
   }
+}
+
+async function pointAt(admin: Admin, { uuid, name }: VolumeRecord, atMs: number) {
+  await requirePast(admin, name, atMs);
   const found = pointInTimeAt(admin.state, uuid, atMs);
   if (found !== null) return found;
   const message = `volume ${name} has no snapshot or recovery point from that time or before; \`endisk snapshot list --volume ${name}\` shows what there is`;

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { chooseBackup } from "../../../brick/backup/backup-choice.ts";
+import { findBackup } from "../../../brick/backup/backup-choice.ts";
 import { BackupReader } from "../../../brick/backup/backup-reader.ts";
 import { backupsFolder } from "../../../brick/backup/backup-record.ts";
 import { type FoundBackup, foundBackups } from "../../../brick/backup/found-backup.ts";
@@ -42,18 +42,19 @@ async function withRepository<Result>(
 }
 
 /**
- * Writes a backup, chosen by a prefix of its id or digest, to a file, a disk or a stream. Data that
- * a file or disk already has is not fetched, so an interrupted restore resumes. Rejects with a
+ * Writes a backup, chosen as by `findBackup`, to a file, a disk or a stream. Data that a
+ * file or disk already has is not fetched, so an interrupted restore resumes. Rejects with a
  * CommandError, a StoreError, a DamagedBackupError or a file system error.
  */
 export function restoreToFile(
   access: RepositoryAccess,
-  digits: string,
+  name: string,
   to: Destination,
   progress: (doneBytes: number, totalBytes: number) => void,
+  atMs?: number,
 ): Promise<{ backup: FoundBackup; damaged: DamagedRange[] }> {
   return withRepository(access, async (repository) => {
-    const chosen = chooseBackup(await foundBackups(repository), digits, "restore");
+    const chosen = findBackup(await foundBackups(repository, atMs ? "" : name), { name }, atMs);
     if (!chosen.ok) {
       const code = chosen.code === "not_found" ? exitCode.notFound : exitCode.conflict;
       throw new CommandError(code, `${access.address} ${chosen.why}`);

@@ -1,3 +1,4 @@
+import { isMountClone } from "../../../brick/cluster/mount-clones.ts";
 import {
   isTransferName,
   type TransferKind,
@@ -30,11 +31,13 @@ export interface Leftovers {
 
 /** The parts of transfers that copy nothing now. A volume that was opened to others stays. */
 export function leftoversIn(
-  volumes: readonly Pick<Volume, "name" | "uuid" | "allowed" | "connected" | "access">[],
+  volumes: readonly Pick<Volume, "name" | "uuid" | "allowed" | "connected" | "access" | "labels">[],
   hosts: readonly Pick<Host, "name" | "volumes">[],
 ): Leftovers {
   const idle = volumes
     .filter(({ name, uuid, connected }) => isTransferName(name, uuid) && connected.length === 0)
+    // A mount has no session, and its lease removes it.
+    .filter((volume) => !isMountClone(volume))
     .filter(({ access }) => access !== "everyone")
     .filter(({ allowed }) => allowed.every(({ host }) => host.startsWith(hostPrefix)))
     .map(({ name }) => name);

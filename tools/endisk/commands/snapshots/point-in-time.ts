@@ -34,7 +34,8 @@ type CloneOptions = ProjectOptions &
 type RollbackOptions = AdminOptions & { to?: string; at?: string; force?: boolean };
 type JournalOptions = AdminOptions & { window?: string; every?: string; off?: boolean; now?: true };
 
-const atHelp = 'the newest state from that time or before, as in "2026-12-23 21:17:05" or 15m';
+export const atHelp =
+  'the newest state from that time or before, as in "2026-12-23 21:17:05" or 15m';
 
 const isWithin = (ms: number, { min, max }: { min: number; max: number }) => ms >= min && ms <= max;
 const windowSchema = durationSchema.refine(
