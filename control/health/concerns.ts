@@ -31,6 +31,9 @@ export interface Concerns {
 
 export const ofEverything: Concerns = { everything: ["all"] };
 
+/** What a project's users see in place of a repository's name. */
+export const hiddenRepository = "(hidden)";
+
 export function backupStatusKey(uuid: string, repositoryName: string): string {
   return `${uuid} ${repositoryName}`;
 }
@@ -54,7 +57,9 @@ export function ofBricks(bricks: readonly { readonly number: number }[]): Concer
 
 /** These volumes, and their backups to a repository. */
 export function ofBackups(uuids: readonly string[], repositoryName: string): Concerns {
-  const backupStatuses = uuids.map((uuid) => backupStatusKey(uuid, repositoryName));
+  const backupStatuses = [repositoryName, hiddenRepository].flatMap((name) =>
+    uuids.map((uuid) => backupStatusKey(uuid, name)),
+  );
   return { volumes: uuids, backupStatuses };
 }
 

@@ -392,3 +392,72 @@ test("each kind of retention warns when it gets shorter, and only then", () => {
     assert.match(warningOf(keeping(1)), expected);
   }
 });
+
+/** The sets of volumes that share a snapshot, for those that have company. */
+function takenTogether({ state }: Scene): string[] {
+  const names = state.snapshots.map(({ volumes }) =>
+    Object.keys(volumes).map((uuid) => keptVolume(state, uuid)!.name),
+  );
+  return [
+    ...new Set(names.filter(({ length }) => length > 1).map((it) => it.sort().join(" "))),
+  ].sort();
+}
+
+test("a guest's disks, a namespace's claims and a labelled group are each taken at one instant", () => {
+  const scene = new Scene();
+  const [shop, pair] = [{ "kubernetes/namespace": "shop" }, { "schedule/group": "db" }];
+  for (const disk of ["100-disk-0", "101-disk-0"]) scene.add(`a.vm-${disk}`, { project: "a" });
+  scene.add("a.vm-100-disk-1", { project: "a", labels: { "proxmox/guest": "100 (web)" } });
+  for (const name of ["data", "wal"]) scene.add(name, { project: "a", labels: shop });
+  scene.add("stranger", { project: "b", labels: shop });
+  for (const name of ["x", "y"]) scene.add(name, { project: "a", labels: { ...shop, ...pair } });
+  scene.ok(schedule({}, { hourly: 2 }));
+  scene.state = { ...scene.state, level: 1 };
+  scene.work();
+  assert.deepEqual(takenTogether(scene), [], "older builds expire such snapshots differently");
+  scene.state = { ...scene.state, level: 2 };
+  scene.pass(4);
+  assert.deepEqual(takenTogether(scene), ["a.vm-100-disk-0 a.vm-100-disk-1", "data wal", "x y"]);
+  const later = scene.add("index", { project: "a", labels: shop });
+  scene.pass(3);
+  const counts = [later, scene.state.volumes.wal!].map(({ uuid }) => scene.snapshotCount(uuid));
+  assert.deepEqual(counts, [2, 2], "the snapshots from before the group grew expire too");
+  scene.ok(deletion(later.uuid, 99 * hour));
+  scene.pass(3);
+  assert.equal(scene.snapshotCount(later.uuid), 2, "a deleted volume keeps what it had");
+});
+
+test("no backup run splits a group, also when it is nearly full or a disk is busy", () => {
+  const scene = new Scene();
+  scene.state = { ...scene.state, level: 2 };
+  const disk = (guest: number, at: number) =>
+    scene.add(`a.vm-${guest}-disk-${at}`, { project: "a" });
+  const first = disk(100, 0);
+  for (let guest = 101; guest < 162; guest += 1) disk(guest, 0);
+  const last = [disk(200, 0), disk(200, 1)].map(({ uuid }) => uuid);
+  const second = disk(100, 1);
+  scene.ok(schedule({ project: "a" }, { hourly: 2 }, hourly));
+  scene.queue();
+  const planned = () => {
+    const { uuids } = queuedBackups(scene.state)[0]!;
+    return [first.uuid, second.uuid, ...last].map((uuid) => uuids.includes(uuid));
+  };
+  assert.deepEqual(planned(), [true, true, false, false]);
+  scene.beginRun([second.uuid]);
+  assert.deepEqual(planned(), [false, false, true, true]);
+});
+
+test("a group goes on after ten minutes without a volume that is at its limit of snapshots", () => {
+  const scene = new Scene();
+  scene.state = { ...scene.state, level: 2 };
+  const set = { "schedule/group": "db" };
+  for (const name of ["red", "green"]) scene.ok({ type: "labelVolume", name, set, remove: [] });
+  scene.take("one", [red]);
+  scene.ok(schedule({}, { hourly: 2 }));
+  scene.queue();
+  scene.state = { ...scene.state, snapshots: Array(1024).fill(scene.state.snapshots[0]) };
+  const sizes = () => queuedSnapshots(scene.state).map(({ uuids }) => uuids.length);
+  assert.deepEqual(sizes(), [2]);
+  scene.wait(hour / 6);
+  assert.deepEqual(sizes(), [1, 1]);
+});

@@ -26,6 +26,7 @@ export const weekdayNames = [
   ...["Saturday", "Sunday"],
 ];
 export const lastMonthDay = 31;
+export const calendarTimesMax = 24;
 
 const minuteMs = 60_000;
 const dayMinutes = 24 * 60;

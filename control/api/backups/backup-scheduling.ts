@@ -1,9 +1,17 @@
+import { longestGapMs } from "../../../brick/cluster/records/calendar.ts";
 import type { KeepRule } from "../../../brick/cluster/records/keep-rule.ts";
 import { selectorText, type VolumeSelector } from "../../../brick/cluster/records/selectors.ts";
+import { sizeObstacle } from "../../planning/schedule-planner.ts";
 import type { CommandOf } from "../../state/commands.ts";
-import { selectorSchedulesOf, selects } from "../../state/schedules/coverage.ts";
+import { selectedVolumes, selectorSchedulesOf, selects } from "../../state/schedules/coverage.ts";
 import { selectorId } from "../../state/schedules/selector-commands.ts";
 import type { Admin } from "../admin/admin.ts";
+import { Refusal } from "../admin/refusal.ts";
+import {
+  type CalendarRequest,
+  calendarIn,
+  warnOfEndedCalendar,
+} from "../snapshots/schedule-fields.ts";
 import { graceField, selectorIn } from "../snapshots/selectors.ts";
 import { freshRepository } from "./repositories.ts";
 
@@ -14,7 +22,7 @@ interface ScheduleChoice {
   readonly repository: string;
 }
 
-interface ScheduleRequest extends ScheduleChoice {
+interface ScheduleRequest extends ScheduleChoice, CalendarRequest {
   readonly everySeconds: number;
   readonly keep?: KeepRule | undefined;
   readonly replaces?: ScheduleChoice | undefined;
@@ -27,7 +35,21 @@ export async function scheduleBackups(admin: Admin, request: ScheduleRequest): P
   const { everySeconds, replaces } = request;
   const command = await commandOf(admin, request);
   const removal = replaces && (await commandOf(admin, { ...replaces, everySeconds }));
+  const before = admin.state;
+  const target =
+    command.type === "setBackupSchedule"
+      ? { ...command, selector: null }
+      : { ...command.backup!, selector: command.selector, uuids: [] };
+  const chosen = target.selector
+    ? selectedVolumes(before, target.selector)
+    : target.uuids.map((uuid) => admin.volume(uuid));
+  const [oversize] = request.keep ? chosen.flatMap((volume) => sizeObstacle(volume) ?? []) : [];
+  if (oversize && !target.selector) {
+    throw new Refusal("conflict", `cannot set the backup schedule: ${oversize}`);
+  }
   await admin.submitAll([...(removal ? leftOver(removal, command) : []), command]);
+  if (oversize) admin.warnings.push(`the schedule skips what it cannot back up: ${oversize}`);
+  if (request.keep && !request.calendar) warnOfEndedCalendar(admin, before, target);
   if (command.type !== "setBackupSchedule" || command.rule !== null) return;
   const volumes = Object.values(admin.state.volumes).filter((it) =>
     command.uuids.includes(it.uuid),
@@ -46,11 +68,25 @@ async function commandOf(admin: Admin, request: ScheduleRequest): Promise<Schedu
   const selector = selectorIn(admin, request);
   const { id: repository } = await freshRepository(admin, request.repository);
   const uuids = volumes.map((volume) => admin.volume(volume).uuid);
-  const everyMs = 1000 * request.everySeconds;
+  const timing = calendarIn(admin, request);
+  const everyMs = timing.calendar ? longestGapMs(timing.calendar) : 1000 * request.everySeconds;
   const grace = graceField(admin.state);
   return selector === null
-    ? { type: "setBackupSchedule", uuids, repository, rule: keep && { everyMs, keep }, ...grace }
-    : { type: "setSelectorSchedule", selector, keep, backup: { repository, everyMs }, ...grace };
+    ? {
+        type: "setBackupSchedule",
+        uuids,
+        repository,
+        rule: keep && { everyMs, keep, ...timing },
+        ...grace,
+      }
+    : {
+        type: "setSelectorSchedule",
+        selector,
+        keep,
+        backup: { repository, everyMs },
+        ...timing,
+        ...grace,
+      };
 }
 
 /** The part of a removal that `next` does not set again. The rest keeps its period. */

@@ -11,7 +11,7 @@ import {
   time,
   timeOf,
 } from "./fields.ts";
-import { keepCounts, selector } from "./snapshot-resources.ts";
+import { keepCounts, selector, timing } from "./snapshot-resources.ts";
 
 export const repository = z
   .object({
@@ -74,7 +74,8 @@ export const backupSchedule = z
     selector,
     volumes: about(z.array(z.string()), "without a selector, they are backed up from one snapshot"),
     repository: z.string(),
-    everySeconds: z.int(),
+    everySeconds: about(z.int(), "with a calendar, the longest time between two runs"),
+    ...timing,
     keep: about(keepCounts, "retention: how many backups to keep"),
     problems,
   })

@@ -37,11 +37,19 @@ export const selector = about(
   "present if the schedule covers all volumes that match, also later ones",
 );
 
+/** When a schedule of snapshots or backups runs. */
+export const timing = {
+  calendar: about(z.string().optional(), 'as in "daily at 02:00"; absent if it runs at intervals'),
+  timeZone: about(z.string().optional(), "that of `calendar`"),
+  nextRunAt: about(time.optional(), "a time in the past means that the run is due"),
+};
+
 export const schedule = z
   .object({
     selector,
     volumes: about(z.array(z.string()), "without a selector, they are in one snapshot together"),
     keep: about(keepCounts, "retention: how many snapshots to keep"),
+    ...timing,
     newestAt: time.optional(),
     problems,
   })

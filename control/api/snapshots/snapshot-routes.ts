@@ -30,6 +30,7 @@ import {
   uuidField,
 } from "../volumes/volume-routes.ts";
 import { cloneVolume, rollbackVolume } from "./point-in-time.ts";
+import { calendarIn, calendarInput, warnOfEndedCalendar } from "./schedule-fields.ts";
 import { graceField, nowField, selectorField, selectorIn } from "./selectors.ts";
 import {
   chosenSnapshot,
@@ -215,17 +216,20 @@ export const snapshotRoutes = {
       volumes: volumesField.optional(),
       selector: selectorField,
       keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
+      ...calendarInput,
       now: nowField,
     }),
-    needs: { now: "keep" },
+    needs: { now: "keep", calendar: "keep" },
     reply: listOf(schedule),
     act: async (admin, input) => {
       const { volumes = [], keep = null } = input;
       const selector = selectorIn(admin, input);
       const uuids = await uuidsOf(admin, volumes);
-      const rule = { keep, ...graceField(admin.state, input.now) };
+      const before = admin.state;
+      const rule = { keep, ...calendarIn(admin, input), ...graceField(before, input.now) };
       if (selector !== null) await admin.submit({ type: "setSelectorSchedule", selector, ...rule });
       else await admin.submit({ type: "setSchedule", uuids, ...rule });
+      if (keep && !input.calendar) warnOfEndedCalendar(admin, before, { uuids, selector });
       return { items: await scheduleViews(admin, volumes) };
     },
   }),
@@ -270,16 +274,22 @@ export const snapshotRoutes = {
     input: z.object({
       name: volumeName,
       keep: about(keepRule.nullish(), "also for the volumes that share its schedule; null: none"),
+      calendar: about(calendarInput.calendar.nullable(), "null: at the intervals of `keep`"),
+      timeZone: calendarInput.timeZone,
       journal: about(z.object(journalInput).nullish(), "null: turn the journal off"),
     }),
+    needs: { calendar: "keep" },
     reply: z.object({ schedules: z.array(schedule), journal: journal.optional() }),
-    act: async (admin, { name, keep, journal }) => {
+    act: async (admin, { name, keep, journal, ...timing }) => {
       const { uuid } = await admin.freshVolume(name);
-      const shared = admin.state.schedules.find(({ uuids }) => uuids.includes(uuid))?.uuids;
-      const uuids = (shared ?? [uuid]).filter((one) => volumeByUuid(admin.state, one));
+      const shared = admin.state.schedules.find(({ uuids }) => uuids.includes(uuid));
+      const uuids = (shared?.uuids ?? [uuid]).filter((one) => volumeByUuid(admin.state, one));
       const steps: Step[] = [];
       const grace = graceField(admin.state);
-      if (keep !== undefined) steps.push({ type: "setSchedule", uuids, keep, ...grace });
+      const staying = timing.calendar === undefined && { calendar: shared?.calendar };
+      const rule = { ...calendarIn(admin, timing), ...staying, ...grace };
+      const kept = keep === undefined && timing.calendar === null ? shared?.keep : keep;
+      if (kept !== undefined) steps.push({ type: "setSchedule", uuids, keep: kept, ...rule });
       if (journal !== undefined)
         steps.push({ type: "setJournal", uuid, journal: journalRule(journal), ...grace });
       await admin.submitAll(steps);

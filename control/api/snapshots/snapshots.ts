@@ -18,7 +18,8 @@ import { faultCodeOf } from "../../backup/store-fault.ts";
 import { clockDifferenceMsMax } from "../../health/bricks/brick-problems.ts";
 import type { CommandFault } from "../../state/command-result.ts";
 import { bricksText } from "../../state/counted-text.ts";
-import { selectorSchedulesOf, selects } from "../../state/schedules/coverage.ts";
+import { coveredVolumes } from "../../state/schedules/coverage.ts";
+import { schedulesOf } from "../../state/schedules/schedules.ts";
 import { goneVolume } from "../../state/volumes/deletion-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { onlyMatch, Refusal, refusalOf } from "../admin/refusal.ts";
@@ -26,7 +27,7 @@ import { byName } from "../admin/views.ts";
 import { knownTime, timeOf } from "../resources/fields.ts";
 import type { Journal, Schedule, Snapshot } from "../resources/snapshot-resources.ts";
 import { HistoryBytes } from "./history-bytes.ts";
-import { selectionView } from "./selectors.ts";
+import { timingView } from "./schedule-fields.ts";
 
 /** Finds, takes and shows snapshots, schedules and journals for the routes. */
 
@@ -142,18 +143,31 @@ function membersOf(state: ClusterState, { volumes }: SnapshotRecord): Snapshot["
 export async function scheduleViews(admin: Admin, names: readonly string[]): Promise<Schedule[]> {
   const wanted = await uuidsOf(admin, names);
   const { state } = admin;
-  const named = state.schedules
-    .filter(({ uuids }) => names.length === 0 || uuids.some((uuid) => wanted.includes(uuid)))
-    .map(({ uuids, keep, takenMs }) => {
-      return { volumes: volumeNames(state, uuids), keep, newestAt: knownTime(takenMs) };
-    });
-  const volumes = wanted.flatMap((uuid) => volumeByUuid(state, uuid) ?? []);
-  const newestMs = new Map(state.snapshots.map(({ schedule, takenMs }) => [schedule?.id, takenMs]));
-  const selecting = selectorSchedulesOf(state)
-    .filter(({ backup }) => backup === undefined)
-    .filter(({ selector }) => names.length === 0 || volumes.some((it) => selects(selector, it)))
-    .map((it) => ({ ...selectionView(state, it), newestAt: knownTime(newestMs.get(it.id) ?? 0) }));
-  return [...named, ...selecting];
+  // A snapshot has the id of its selector schedule. Other schedules are known by their volumes.
+  const newestMs = new Map(
+    state.snapshots
+      .filter(({ scheduled }) => scheduled)
+      .flatMap(({ schedule, volumes, takenMs }) =>
+        (schedule ? [schedule.id] : Object.keys(volumes)).map((key) => [key, takenMs]),
+      ),
+  );
+  return schedulesOf(state).flatMap((schedule) => {
+    const { selector, backup, keep } = schedule;
+    const uuids = selector
+      ? coveredVolumes(state, schedule).map(({ uuid }) => uuid)
+      : schedule.uuids;
+    if (backup || (names.length > 0 && !uuids.some((uuid) => wanted.includes(uuid)))) return [];
+    const keys = selector ? [schedule.id] : uuids;
+    const newestAt = knownTime(Math.max(...keys.map((key) => newestMs.get(key) ?? 0)));
+    const volumes = volumeNames(state, uuids);
+    return {
+      ...(selector && { selector }),
+      volumes,
+      keep,
+      ...timingView(admin, schedule),
+      newestAt,
+    };
+  });
 }
 
 /** The journals of these volumes, or all journals if none is named. */

@@ -4,12 +4,13 @@ import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
 import { mirrorOf } from "../../../brick/cluster/records/mirrors.ts";
 import { codeOf, offeredCodeOf } from "../../../brick/cluster/volume-codes.ts";
 import { layoutBytes, layoutOf, shrinkFault } from "../../../brick/logical-unit/disk-layout.ts";
+import { exactSizeText } from "../../../brick/metrics/size-text.ts";
 import { hasFeature } from "../../../brick/rpc/feature-level.ts";
-import { GiB } from "../../../brick/sizes.ts";
+import { backedUpBytesMax, GiB } from "../../../brick/sizes.ts";
 import type { CommandOf } from "../../state/commands.ts";
 import { previewCommand } from "../../state/committed-entry.ts";
 import { mirrorObstacle } from "../../state/mirrors/mirror-rules.ts";
-import { missingSchedules } from "../../state/schedules/coverage.ts";
+import { missingSchedules, schedulesCovering } from "../../state/schedules/coverage.ts";
 import { wrongCopies, wrongVolumeSize } from "../../state/values.ts";
 import { classNeedsLevel, encryptedNotCompressed } from "../../state/volumes/volume-commands.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -190,6 +191,7 @@ export async function resizeVolume(
     const why = `it is in mirror ${mirror.name}; resize it at the primary site`;
     throw new Refusal("conflict", `cannot resize volume ${name}: ${why}`);
   }
+  if (sizeBytes > backedUpBytesMax) await refuseEndOfBackups(admin, name, sizeBytes);
   const command = { type: "resizeVolume", name, sizeBytes, shrink } as const;
   if (!shrink) return admin.changeVolume(command);
   const record = await admin.freshVolume(name);
@@ -249,4 +251,15 @@ export async function renameVolume(
     sessions,
     ifAccessVersion,
   });
+}
+
+async function refuseEndOfBackups(admin: Admin, name: string, sizeBytes: number): Promise<void> {
+  const volume = await admin.freshVolume(name);
+  // The state that a project sees has no backup schedules.
+  const { backups } = schedulesCovering(admin.node.control.state(), volume);
+  if (backups.length === 0 || volume.sizeBytes > backedUpBytesMax) return;
+  const why = `it has scheduled backups, and those support up to ${exactSizeText(backedUpBytesMax)}`;
+  const advice = "add another volume, or take this one out of its backup schedules";
+  const message = `cannot grow volume ${name} to ${exactSizeText(sizeBytes)}: ${why}; ${advice}`;
+  throw new Refusal("conflict", message);
 }

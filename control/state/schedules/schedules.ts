@@ -3,6 +3,7 @@ import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import {
   type Calendar,
+  calendarTimesMax,
   lastMonthDay,
   type WithCalendar,
   zonedCalendarText,
@@ -65,8 +66,6 @@ export function timingText({ calendar, backup }: Pick<Common, "calendar" | "back
 export function ruleText(schedule: Pick<Common, "calendar" | "backup" | "keep">): string {
   return [timingText(schedule) ?? [], keepText(schedule.keep)].flat().join(", ");
 }
-
-export const calendarTimesMax = 24;
 
 function ascending(min: number, max: number, countMax: number) {
   return z

@@ -38,7 +38,7 @@ export class BackupScene extends SnapshotScene {
   }
 
   /** Returns the run's id. */
-  beginRun(uuids: string[], change: Partial<CommandOf<"beginBackup">> = {}): string {
+  beginRun(uuids: readonly string[], change: Partial<CommandOf<"beginBackup">> = {}): string {
     const [id, snapshot] = [uuid(this.#next++), uuid(this.#next++)];
     const run = { id, snapshot, repository: offsite, uuids, scheduled: false };
     this.ok({ type: "beginBackup", ...run, ...change });
@@ -55,7 +55,7 @@ export class BackupScene extends SnapshotScene {
   }
 
   /** Performs a whole backup run, and returns the id of its snapshot. */
-  backup(uuids: string[], change: Partial<CommandOf<"beginBackup">> = {}): string {
+  backup(uuids: readonly string[], change: Partial<CommandOf<"beginBackup">> = {}): string {
     const run = this.beginRun(uuids, change);
     const snapshot = this.takeSnapshotOf(run);
     this.endRun(run);

@@ -107,6 +107,8 @@ const samples: readonly (readonly [fields: RegExp, ...values: unknown[]])[] = [
   [/^limits$/, { iops: 500 }],
   [/^selector$/, { label: "tier" }],
   [/^keep$/, { weekly: 2 }],
+  [/^calendar$/, "daily at 02:00"],
+  [/^timeZone$/, "Europe/Berlin"],
   [/^journal$/, { windowSeconds: 7200 }],
   [/^replaces$/, { selector: {}, repository: await world.complete(operator.repository()) }],
   [/^newHost$/, "iqn.2026-11.example:new"],

@@ -35,9 +35,8 @@ async function start(stepMs = 1) {
 test("a later volume is backed up, listed and restored with its project and labels", async () => {
   const { cluster, api } = await start();
   const rule = { selector: { project: "shop" }, repository, keep, everySeconds: 300 };
-  assert.deepEqual((await api("POST /v1/backup-schedules", rule)).items, [
-    { ...rule, volumes: [] },
-  ]);
+  const { nextRunAt: _, ...made } = (await api("POST /v1/backup-schedules", rule)).items[0]!;
+  assert.deepEqual(made, { ...rule, volumes: [] });
   await cluster.until(() => cluster.state.selectorSchedules![0]!.begunMs > 0);
   await api("POST /v1/volumes", { ...claim, labels: { ...labels, "csi/request": "1f" } });
   const missing = async () =>

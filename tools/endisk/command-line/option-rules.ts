@@ -14,6 +14,7 @@ type Rule = `--${string} ${"need" | "exclude"} --${string}`;
 export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
   attach: ["--from exclude --data --api"],
   "backup list": ["--recovery-file exclude --repository --destroyed --data --api"],
+  "backup schedule": ["--at exclude --every --off", "--time-zone need --at"],
   "backup status": ["--schedules exclude --missing"],
   "backup restore": [
     "--recovery-file --format --overwrite need --to",
@@ -35,7 +36,7 @@ export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
     "--snapshot --at --master-key-file --recovery-key-file need --to --portal",
   ],
   "snapshot list": ["--schedules exclude --journals", "--label exclude --schedules --journals"],
-  "snapshot schedule": ["--now exclude --off"],
+  "snapshot schedule": ["--now --at exclude --off", "--time-zone need --at"],
   status: ["--check exclude --watch"],
   upgrade: ["--finish exclude --allow-pause --timeout"],
   "volume list": ["--deleted exclude --label"],

@@ -12,6 +12,7 @@ import type {
 } from "../../../../control/api/resources/backup-resources.ts";
 import { ageText, timeText } from "../../command-line/health-text.ts";
 import { resourceTable } from "../../command-line/resource-table.ts";
+import { timingCells } from "../snapshots/calendar-options.ts";
 import { selectionText } from "../snapshots/selector-options.ts";
 
 /** Formats a list of backups for the command line. */
@@ -104,8 +105,8 @@ export function backupSchedulesText(schedules: readonly BackupSchedule[]): strin
   const rows = schedules.map((one) => [
     selectionText(one),
     one.repository,
-    exactDurationText(1000 * one.everySeconds),
+    ...timingCells(one, `every ${exactDurationText(1000 * one.everySeconds)}`),
     keepText(one.keep),
   ]);
-  return resourceTable(["scheduled volumes", "to", "every", "keeps"], rows, schedules);
+  return resourceTable(["scheduled volumes", "to", "runs", "next run", "keeps"], rows, schedules);
 }

@@ -16,6 +16,11 @@ import { durationSchema, futureTimeSchema, keepSchema } from "../../command-line
 import { type AdminOptions, ask, askAndPrint, print, withClusterOptions } from "../admin.ts";
 import { givenProject } from "../project.ts";
 import {
+  type CalendarOptions,
+  calendarIn,
+  withCalendarOptions,
+} from "../snapshots/calendar-options.ts";
+import {
   noteSelections,
   type SelectorOptions,
   selectionIn,
@@ -110,7 +115,7 @@ export function addBackup(endisk: Command): void {
 
 function addSchedule(backup: Command): void {
   withClusterOptions(
-    withSelectorOptions(backup.command("schedule [VOLUMES...]"))
+    withCalendarOptions(withSelectorOptions(backup.command("schedule [VOLUMES...]")))
       .description("Back up volumes on a schedule, and expire old backups")
       .option("--to <REPOSITORY>", toHelp)
       .option("--every <DURATION>", "time between two backups, from 5m to 31d (default: 1d)")
@@ -124,17 +129,18 @@ function addSchedule(backup: Command): void {
     .action(
       async (
         given: string[],
-        options: ToOptions & SelectorOptions & { every?: string; keep?: string },
+        options: ToOptions & SelectorOptions & CalendarOptions & { every?: string; keep?: string },
       ) => {
         const selection = selectionIn(given, options);
         if ((options.off === true) === (options.keep !== undefined)) {
           throw new UsageError("give either --keep, as in --keep daily=7,weekly=5, or --off");
         }
+        const timing = calendarIn(options);
         const everyMs = parseOptional("--every", options.every, everySchema);
         const everySeconds = everyMs === null ? undefined : everyMs / 1000;
         const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
         const repository = await chosenRepository("--to", options.to, options);
-        const fields = { ...selection, repository, everySeconds, keep };
+        const fields = { ...selection, repository, everySeconds, ...timing, keep };
         const schedules = await ask(options, "POST /v1/backup-schedules", fields);
         print(options, schedules, () => backupSchedulesText(schedules.items));
         noteSelections(schedules.items, given, options);

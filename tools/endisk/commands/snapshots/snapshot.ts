@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { keepText } from "../../../../brick/cluster/records/keep-rule.ts";
+import { keepText, schedulePeriods } from "../../../../brick/cluster/records/keep-rule.ts";
 import { exactDurationText } from "../../../../brick/metrics/duration-text.ts";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { timeOf } from "../../../../control/api/resources/fields.ts";
@@ -25,6 +25,12 @@ import {
   withLabelOption,
 } from "../volumes/volume-label.ts";
 import {
+  type CalendarOptions,
+  calendarIn,
+  timingCells,
+  withCalendarOptions,
+} from "./calendar-options.ts";
+import {
   noteSelections,
   type SelectorOptions,
   selectionIn,
@@ -33,6 +39,9 @@ import {
 } from "./selector-options.ts";
 
 type VolumesOptions = AdminOptions & { volume?: string[] };
+type ScheduleOptions = VolumesOptions &
+  SelectorOptions &
+  CalendarOptions & { keep?: string; now?: true };
 type ChoiceOptions = AdminOptions & { volume?: string };
 
 export function addSnapshot(endisk: Command): void {
@@ -108,20 +117,20 @@ export function addSnapshot(endisk: Command): void {
     });
 
   withClusterOptions(
-    withSelectorOptions(snapshot.command("schedule"))
+    withCalendarOptions(withSelectorOptions(snapshot.command("schedule")))
       .description("Take snapshots of volumes on a schedule, and expire old ones")
       .option("--volume <VOLUME...>", "volumes, which are in one snapshot together")
       .option("--keep <RULE>", "retention, as in hourly=48,daily=14 (required unless --off)")
       .option("--off", "remove the schedule; its snapshots stay")
       .option("--now", "delete what RULE does not keep at once, and not after a day"),
-  ).action(async (options: VolumesOptions & SelectorOptions & { keep?: string; now?: true }) => {
+  ).action(async (options: ScheduleOptions) => {
     const { volume: names = [] } = options;
     const selection = selectionIn(names, options);
     if ((options.off === true) === (options.keep !== undefined)) {
       throw new UsageError("give either --keep, as in --keep hourly=48,daily=14, or --off");
     }
     const keep = parseOptional("--keep", options.keep, keepSchema) ?? undefined;
-    const fields = { ...selection, keep, now: options.now };
+    const fields = { ...selection, ...calendarIn(options), keep, now: options.now };
     const schedules = await ask(options, "POST /v1/schedules", fields);
     print(options, schedules, () => schedulesText(schedules.items));
     noteSelections(schedules.items, names, options);
@@ -186,10 +195,15 @@ function schedulesText(schedules: readonly Schedule[]): string {
   if (schedules.length === 0) return "no schedules";
   const rows = schedules.map(({ keep, newestAt, ...selection }) => [
     selectionText(selection),
+    ...timingCells(selection, schedulePeriods.find((period) => keep[period])!),
     keepText(keep),
     newestAt === undefined ? "none yet" : timeText(newestAt),
   ]);
-  return resourceTable(["scheduled volumes", "keeps", "newest snapshot"], rows, schedules);
+  return resourceTable(
+    ["scheduled volumes", "runs", "next run", "keeps", "newest snapshot"],
+    rows,
+    schedules,
+  );
 }
 
 export function journalsText(journals: readonly Journal[]): string {
