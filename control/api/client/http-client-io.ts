@@ -1,4 +1,3 @@
-import { hash } from "node:crypto";
 import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
 import type { Agent, RequestOptions } from "node:https";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
@@ -61,8 +60,6 @@ export function sendWithSecret(asked: MemberRequest): Promise<HttpReply> {
     agent: false,
     minVersion: "TLSv1.3",
     ciphers: memberCipher,
-    // An agent shares a connection only among requests that have the same text here.
-    sessionIdContext: hash("sha256", psk).slice(0, 32),
     pskCallback: () => ({ psk, identity: memberIdentity }),
   };
   return sendToChecked(asked, options, (socket) => {
@@ -93,7 +90,7 @@ export async function sendToChecked(
   const options: TlsOptions = {
     ...parseAddress(address),
     ...tls,
-    ...(asked.isData && { agent: dataAgent() }),
+    ...(asked.isData && { agent: dataAgent(tls) }),
     method,
     path,
     signal: AbortSignal.timeout(timeoutMs),
@@ -129,10 +126,11 @@ export async function sendToChecked(
 
 /** Shorter than the 5 s after which a brick closes an idle connection. */
 const idleMsMax = 3000;
-let agent: Agent | undefined;
+const agents = new Map<string, Agent>();
 
-function dataAgent(): Agent {
+/** An agent tells connections apart by their certificates, but not by their pre-shared keys. */
+function dataAgent({ pskCallback }: TlsOptions): Agent {
+  const { Agent } = process.getBuiltinModule("node:https");
   const options = { keepAlive: true, timeout: idleMsMax, maxCachedSessions: 0 };
-  agent ??= new (process.getBuiltinModule("node:https").Agent)(options);
-  return agent;
+  return agents.getOrInsertComputed(String(pskCallback?.(null)?.psk), () => new Agent(options));
 }
