@@ -60,6 +60,8 @@ export class Control {
    * multipath keeps retrying on a path that answers BUSY.
    */
   isOutOfService = false;
+  /** The leader says that this brick was removed. The brick's own state may never show that. */
+  isToldRemoved = false;
   readonly #lease = noLease();
   /** The cluster's date minus this brick's clock, by the last lease that had one. */
   #dateOffsetMs: number | null = null;
@@ -588,7 +590,10 @@ export class Control {
         this.#sender.nudge();
       });
     }
-    if (code === "removed") this.#options.onRemoved?.();
+    if (code === "removed") {
+      this.isToldRemoved = true;
+      this.#options.onRemoved?.();
+    }
     if (this.#refusal !== message)
       this.#options.platform.log(`refused by the leader: ${message}`, "warn");
     this.#refusal = message;

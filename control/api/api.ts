@@ -36,6 +36,10 @@ export interface AdminFault {
   message: string;
   /** This brick cannot take calls now and has changed nothing, so another brick may be tried. */
   askAnother?: true | undefined;
+  /** The message again, field by field, so that a form can use its own names for them. */
+  wrongValues?: { field: string; text: string }[] | undefined;
+  /** The boolean fields of the call that the message advises, as `force` for "use --force". */
+  switches?: string[] | undefined;
 }
 
 export type AdminReply<T> = { ok: true; value: T } | { ok: false; fault: AdminFault };

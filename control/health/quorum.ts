@@ -1,3 +1,4 @@
+import { brickOf } from "../../brick/cluster/cluster-state.ts";
 import type { Worker } from "../../brick/platform/workers.ts";
 import type { BrickNode } from "../node/brick-node.ts";
 import { askStats } from "../node/brick-stats.ts";
@@ -9,11 +10,18 @@ const checkEveryMs = 10_000;
 /** An election, or a brick that was paused, finds a leader within this time. */
 const confirmAfterMs = 3000;
 
+/** Whether this brick was removed from the cluster. It then hears of no leader any more. */
+export function hasLeft({ control, number }: BrickNode): boolean {
+  return control.isToldRemoved || brickOf(control.state(), number)?.status === "removed";
+}
+
 /**
  * Explains why there is no Raft leader and what to do, listing the voters and which of them
  * respond. A newly joined brick may not know the voters, and then lists all bricks that it knows.
  */
-export async function noQuorumText({ control, calls, number }: BrickNode): Promise<string> {
+export async function noQuorumText(node: BrickNode): Promise<string> {
+  const { control, calls, number } = node;
+  if (hasLeft(node)) return `brick ${number} was removed from the cluster; use another brick`;
   const peers = control.peers();
   const { voters } = control.members();
   const known = voters.length > 0 ? [...voters] : [number, ...peers.keys()];

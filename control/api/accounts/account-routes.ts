@@ -27,6 +27,7 @@ import {
   isNobodysPassword,
   isPassword,
   makeSecretText,
+  noPassword,
   passwordCharactersMax,
   passwordCharactersMin,
   secretHash,
@@ -60,11 +61,11 @@ const sessionRoutes = {
     forProjects: true,
     input: z.object({}),
     reply: session,
-    act: async ({ requester: { caller }, project }) => ({
-      user: caller!.session?.user,
-      role: caller!.role,
-      project,
-    }),
+    act: async (admin) => {
+      const { session, role, project } = admin.requester.caller!;
+      const isOpen = session !== null && isPasswordless(admin, session.user);
+      return { user: session?.user, role, project, ...(isOpen && { passwordless: true as const }) };
+    },
   }),
   "POST /v1/session": route({
     summary: "Sign in; later calls send back the reply's cookie and its header endisk-session-key",
@@ -87,7 +88,11 @@ const sessionRoutes = {
   "POST /v1/session/first": route({
     summary: "Choose a name and a password with the code of a login link, and sign in",
     role: null,
-    input: z.object({ code: z.string().max(100), name: userName, password: newPassword }),
+    input: z.object({
+      code: z.string().max(100),
+      name: userName,
+      password: about(newPassword.nullable(), "null: none, so that only a link signs the user in"),
+    }),
     reply: session,
     act: async (admin, { code, name, password }) => {
       const hash = secretHash(code);
@@ -98,7 +103,8 @@ const sessionRoutes = {
           "this link was used already, or has expired; `endisk login` prints a new one";
         throw new Refusal("forbidden", message);
       }
-      const user = { user: name, password: await hashInTurn(admin, password) };
+      const hashed = password === null ? noPassword : await hashInTurn(admin, password);
+      const user = { user: name, password: hashed };
       return beginSession(admin, name, (session, nowMs) => ({
         type: "useLoginLink",
         hash,
@@ -113,11 +119,14 @@ const sessionRoutes = {
     summary: "Change your password; your other sessions end",
     role: "viewer",
     forProjects: true,
-    input: z.object({ password, newPassword }),
+    input: z.object({
+      password: about(password.default(""), "the present one, unless the user has none"),
+      newPassword,
+    }),
     reply: z.object({}),
     act: async (admin, input) => {
       const { user, hash } = sessionOf(admin, "only a user who has signed in has a password");
-      await checkPassword(admin, user, input.password);
+      if (!isPasswordless(admin, user)) await checkPassword(admin, user, input.password);
       const password = await hashInTurn(admin, input.newPassword);
       return admin.change({ type: "setPassword", user, password, session: hash });
     },
@@ -302,6 +311,10 @@ const apiTokenRoutes = {
 };
 
 export const accountRoutes = { ...sessionRoutes, ...userRoutes, ...apiTokenRoutes };
+
+function isPasswordless({ accounts }: Admin, user: string): boolean {
+  return own(accounts.users, user)?.password.hash === noPassword.hash;
+}
 
 function sessionOf({ requester }: Admin, refusal: string) {
   const { session } = requester.caller!;

@@ -29,6 +29,12 @@ export async function hashPassword(password: string, random: RandomBytes): Promi
   return { salt: salt.toString("hex"), hash: (await derive(password, salt)).toString("hex") };
 }
 
+/** The record of a user who has not chosen a password. No password has this hash. */
+export const noPassword: PasswordHash = {
+  salt: "00".repeat(saltBytes),
+  hash: "00".repeat(hashBytes),
+};
+
 export async function isPassword(password: string, { salt, hash }: PasswordHash): Promise<boolean> {
   return timingSafeEqual(
     await derive(password, Buffer.from(salt, "hex")),

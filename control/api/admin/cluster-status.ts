@@ -12,6 +12,7 @@ import type { HealthInput } from "../../health/health-input.ts";
 import { jobsOf } from "../../health/jobs.ts";
 import { ProblemIndex } from "../../health/problem-index.ts";
 import { findingsOf, problemsIn } from "../../health/problems.ts";
+import { hasLeft } from "../../health/quorum.ts";
 import { isDataSafe } from "../../health/safety.ts";
 import { absenceTimingOf } from "../../membership/absence.ts";
 import { type BrickStats, writableBytesBy } from "../../node/brick-stats.ts";
@@ -75,6 +76,7 @@ export function clusterStatus(reports: Reports, noLeader?: Problem): Status {
   return {
     clusterId: state.clusterId,
     brick: node.number,
+    ...(hasLeft(node) && { removed: true }),
     build: node.build,
     health: healthOf({ problems, dataIsSafe }, { bricks, volumes, shards }),
     space: spaceOf(reports),
@@ -133,6 +135,7 @@ export function projectOverview(
   const hosts = hostViews(state, reports.activity).length;
   return {
     ...{ clusterId, brick, build, space, failuresMax, rebalance, volumes },
+    ...(status.removed && { removed: true }),
     balanceVolumes: status.balanceVolumes,
     health: healthOf({ problems, dataIsSafe: health.dataIsSafe }, { ...status, volumes }),
     traffic: totalTraffic(volumes.map(({ traffic }) => traffic)),

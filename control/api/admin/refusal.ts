@@ -1,9 +1,11 @@
+import type { z } from "zod";
 import { backoffMs, pauseFor } from "../../../brick/platform/pause.ts";
 import type { Clock } from "../../../brick/platform/platform.ts";
 import { noQuorumText } from "../../health/quorum.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import type { CommandFault } from "../../state/command-result.ts";
 import { listText } from "../../state/counted-text.ts";
+import { type WrongValue, wrongValuesIn, wrongValuesText } from "../../state/wrong-values.ts";
 import type { AdminFault, AdminFaultCode, AdminReply } from "../api.ts";
 
 /**
@@ -21,6 +23,16 @@ export class Refusal extends Error {
   }
 }
 
+/** Fields of the request do not fit the route's schema. */
+export class WrongValuesRefusal extends Refusal {
+  readonly wrongValues: WrongValue[];
+
+  constructor(error: z.ZodError, input: unknown, hidden: ReadonlySet<unknown>) {
+    super("invalid", wrongValuesText(error, input, hidden));
+    this.wrongValues = wrongValuesIn(error, input, hidden);
+  }
+}
+
 /** What each fault was made of, so that `unwrap` does not change the kind of a refusal. */
 const refusalsByFault = new WeakMap<AdminFault, Refusal>();
 
@@ -31,7 +43,8 @@ export async function replyOf<Value>(act: () => Promise<Value>): Promise<AdminRe
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     const { code, message, askAnother } = error;
-    const fault = { code, message, ...(askAnother && { askAnother }) };
+    const fault: AdminFault = { code, message, ...(askAnother && { askAnother }) };
+    if (error instanceof WrongValuesRefusal) fault.wrongValues = error.wrongValues;
     refusalsByFault.set(fault, error);
     return { ok: false, fault };
   }

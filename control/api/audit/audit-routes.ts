@@ -2,8 +2,9 @@ import { z } from "zod";
 import { pageInput } from "../admin/lists.ts";
 import { route } from "../admin/route.ts";
 import { timeField } from "../read-time.ts";
-import { auditEntry } from "../resources/audit-resources.ts";
+import { shownAuditEntry } from "../resources/audit-resources.ts";
 import { about, listOf } from "../resources/fields.ts";
+import { auditText, havingWords } from "./audit-text.ts";
 
 /** A longer page would hold up the data path while it is encoded. */
 const pageEntriesMax = 1000;
@@ -23,14 +24,18 @@ export const auditRoutes = {
         "`next` of the page before",
       ),
       since: about(timeField.optional(), "leave out the entries before this time"),
+      find: about(z.string().max(200).optional(), "only the entries that have all these words"),
       newestFirst: z.boolean().default(false),
     }),
-    reply: listOf(auditEntry),
-    act: ({ node }, { since, limit, ...query }) =>
-      node.auditLog.read({
+    reply: listOf(shownAuditEntry),
+    act: async ({ node }, { since, limit, find, ...query }) => {
+      const page = await node.auditLog.read({
         ...query,
         sinceMs: since?.ms ?? 0,
         limit: Math.min(limit, pageEntriesMax),
-      }),
+        matches: find ? havingWords(find) : undefined,
+      });
+      return { ...page, items: page.items.map((entry) => ({ ...entry, text: auditText(entry) })) };
+    },
   }),
 };

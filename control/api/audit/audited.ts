@@ -1,3 +1,8 @@
+import {
+  type ClusterState,
+  keptVolume,
+  snapshotById,
+} from "../../../brick/cluster/cluster-state.ts";
 import { accountText, includesRole, own } from "../../../brick/cluster/records/accounts.ts";
 import type { AuditDraft } from "../../audit/audit-repeats.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -16,6 +21,8 @@ import { timeOf } from "../resources/fields.ts";
 export interface Call {
   readonly name: string;
   readonly route: Pick<Route, "role" | "forProjects" | "isBytes">;
+  /** The fields in the request's path, unchecked. */
+  readonly inPath?: Readonly<Record<string, string>>;
 }
 
 interface Answer {
@@ -34,6 +41,7 @@ export const recordedTexts: ReadonlySet<string> = new Set([
   "mode",
   "name",
   "newHost",
+  "number",
   "project",
   "remoteSync",
   "remove",
@@ -54,7 +62,9 @@ export async function audited<Given extends Answer>(
   call: Call,
   work: (onInput: (input: object) => void) => Promise<Given>,
 ): Promise<Given> {
-  let input = {};
+  let input: object | null = null;
+  // The request may destroy or rename what it names.
+  const before = admin.node.control.state();
   let answer: Given | null = null;
   try {
     answer = await work((valid) => {
@@ -62,8 +72,8 @@ export async function audited<Given extends Answer>(
     });
     return answer;
   } finally {
-    const draft = draftOf(admin, call, input, answer);
-    const stored = draft && admin.node.auditLog.record(draft);
+    const draft = draftOf(admin, call, input ?? knownIn(before, call), answer);
+    const stored = draft && admin.node.auditLog.record(withNames(before, draft));
     // Only an answer that gives something away has to wait for its entry.
     if (answer?.status === 200) await stored;
   }
@@ -86,6 +96,48 @@ function draftOf(admin: Admin, call: Call, input: object, answer: Answer | null)
   const fields = isUnknown ? {} : recordedFields(input, isChange);
   const shown = Object.keys(fields).length > 0 && { fields };
   return { ...caller, from: admin.requester.from, action, ...shown, outcome } satisfies AuditDraft;
+}
+
+/** Of a request that was refused unread, those parts of its path that name something. */
+function knownIn(state: ClusterState, { inPath = {} }: Call): object {
+  const { volumes, initiators, repositories, projects, bricks, accounts } = state;
+  const tables: Record<string, unknown>[] = [
+    volumes,
+    initiators,
+    repositories,
+    projects,
+    bricks,
+    accounts.users,
+  ];
+  const lists = [
+    state.deleted,
+    state.snapshots,
+    state.mirrors,
+    state.sites,
+    state.receivers,
+    accounts.tokens,
+  ];
+  const isKnown = (text: string) =>
+    tables.some((table) => Object.hasOwn(table, text)) ||
+    nameOf(state, text) !== undefined ||
+    lists.some((list) =>
+      Object.values<{ name: string }>(list ?? {}).some(({ name }) => name === text),
+    );
+  return Object.fromEntries(Object.entries(inPath).filter(([, text]) => isKnown(text)));
+}
+
+/** An id means nothing to a reader once its volume or snapshot is gone. */
+function withNames(state: ClusterState, draft: AuditDraft): AuditDraft {
+  const names = Object.values(draft.fields ?? {})
+    .flat()
+    .map((value) => [value, nameOf(state, String(value))])
+    .filter(([, name]) => name !== undefined);
+  return names.length === 0 ? draft : { ...draft, names: Object.fromEntries(names) };
+}
+
+function nameOf(state: ClusterState, id: string): string | undefined {
+  if (!/^[0-9a-f]{32}$/.test(id)) return undefined;
+  return (keptVolume(state, id) ?? snapshotById(state, id))?.name;
 }
 
 function outcomeOf(answer: Answer | null): string {

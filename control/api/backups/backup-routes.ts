@@ -42,6 +42,7 @@ import {
   freshRepository,
   newRepository,
   repositoryView,
+  unconfirmedRecoveryFile,
   work,
 } from "./repositories.ts";
 import { unrestoredBackupMs } from "./unrestored-claims.ts";
@@ -82,6 +83,13 @@ export const repositoryRoutes = {
       recoveryFile: about(z.string(), "all that is needed to get the data back"),
     }),
     act: createRepository,
+  }),
+  "GET /v1/repositories/{name}/recovery-file": route({
+    summary: "Show the recovery file of a repository again, until its key is confirmed",
+    role: "admin",
+    input: named,
+    reply: z.object({ repository, recoveryFile: z.string() }),
+    act: (admin, { name }) => unconfirmedRecoveryFile(admin, name),
   }),
   "POST /v1/repositories/{name}/confirm": route({
     summary: "Confirm that the recovery key has been saved",

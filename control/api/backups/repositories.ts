@@ -1,3 +1,4 @@
+import { posix } from "node:path";
 import { z } from "zod";
 import { recoveryFileText } from "../../../brick/backup/recovery-file.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
@@ -76,6 +77,7 @@ export async function createRepository(admin: Admin, request: NewRepository) {
   }
   const fault = newRepositoryFault(state, { name, id, brick, address, endpoint });
   if (fault !== null) throw refusalOf(fault);
+  refuseSameFolder(admin, { id, address, brick });
   // A second attempt would replace the key that the first one is about to commit.
   if (Object.values(state.pendingKeys).some(({ uuid }) => uuid === id)) {
     throw new Refusal(
@@ -103,6 +105,24 @@ export async function createRepository(admin: Admin, request: NewRepository) {
     }
     throw error;
   }
+}
+
+/**
+ * The cluster state compares addresses as text. But a folder has several spellings, and the one
+ * that all bricks have is also that of each single brick.
+ */
+function refuseSameFolder(
+  { state }: Admin,
+  { id, address, brick }: Pick<RepositoryRecord, "id" | "address" | "brick">,
+): void {
+  const twin = Object.values(state.repositories).find(
+    (other) =>
+      other.id !== id &&
+      other.address.startsWith("/") &&
+      posix.join(other.address, "/") === posix.join(address, "/") &&
+      (other.brick === brick || other.brick === 0 || brick === 0),
+  );
+  if (twin) throw new Refusal("exists", `${address} is repository ${twin.name} already`);
 }
 
 /** The fields that only other kinds of stores have. */
@@ -174,8 +194,9 @@ async function changeRepository(admin: Admin, known: RepositoryRecord, asked: Ne
   const sealed = seal(admin, known, request, isEncrypted);
   const reach = { address: request.address, endpoint, region, brick, sealed };
   const changed = { ...known, ...reach };
-  await work(admin, changed, { name: "examine" });
   const isMove = workKeyOf(changed) !== workKeyOf(known);
+  if (isMove) refuseSameFolder(admin, changed);
+  await work(admin, changed, { name: "examine" });
   const { found, notes = [] } = isMove ? await compareCopy(admin, changed) : {};
   await admin.submit({ type: "changeRepository", id, ...reach, rateBytes, found });
   // If a crash comes before these, status warns already, and the next verification does the rest.
@@ -212,6 +233,15 @@ async function withRecoveryFile(admin: Admin, name: string, isWritable = true) {
   const scriptHash = isWritable ? await work(admin, found, { name: "initialize" }) : "";
   const recoveryFile = recoveryFileText(name, accessTo(admin, name, found), scriptHash);
   return { repository: repositoryView(found), recoveryFile };
+}
+
+/** The recovery file can be fetched until its key is confirmed, since it may not be saved yet. */
+export async function unconfirmedRecoveryFile(admin: Admin, name: string) {
+  if ((await freshRepository(admin, name)).isConfirmed) {
+    const message = `the key of repository ${name} is confirmed, so its recovery file is not shown again`;
+    throw new Refusal("conflict", message);
+  }
+  return withRecoveryFile(admin, name);
 }
 
 export async function confirmRepository(admin: Admin, name: string, key: string) {

@@ -53,8 +53,8 @@ export const hostRoutes = {
     }),
     reply: z.object({ host, secret: madeSecret }),
     act: async (admin, { name, chap, replace, project }) => {
-      const { step, secret } = hostAddition(admin, name, chap, project);
       const known = own((await admin.fresh()).initiators, name);
+      const { step, secret } = hostAddition(admin, name, chap, project);
       // A repeated call with the same credentials succeeds.
       const isThere = known !== undefined && (project ?? admin.project) === known.project;
       if (!isThere || credentialsKey(known.chap) !== credentialsKey(step.chap)) {

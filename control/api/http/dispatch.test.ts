@@ -45,7 +45,7 @@ test("fields come from the path, the query of a GET and the body of a POST", asy
   assert.deepEqual((await ask("GET", "/v1/things?all=true")).body, {
     got: { limit: 5, all: true },
   });
-  assert.match(await fault("GET", "/v1/things?limit=7x"), /^400 invalid: limit is "7x"/);
+  assert.match(await fault("GET", "/v1/things?limit=7x"), /^400 invalid: limit "7x" must be a number/);
   const painted = await ask("POST", "/v1/things/a%2Fb/paint", '{"colour": "red"}');
   assert.deepEqual(painted.body, { got: { name: "a/b", colour: "red" } });
   assert.equal(
@@ -73,13 +73,10 @@ test("a validation error shows the invalid field and its value, unless it is a s
     await paint('{"color": "red"}'),
     '400 invalid: unknown field "color": it takes colour, secret',
   );
-  assert.equal(
-    await paint('{"colour": 5}'),
-    "400 invalid: colour is 5: Invalid input: expected string, received number",
-  );
+  assert.equal(await paint('{"colour": 5}'), "400 invalid: colour 5 must be text");
   assert.equal(
     await paint('{"colour": "red", "secret": "hunter2"}'),
-    "400 invalid: secret: Invalid input: expected number, received string",
+    "400 invalid: secret must be a number",
   );
   const noObject = '400 invalid: the body is not a JSON object, as {"name": "disk1"}';
   for (const body of ["[]", "5", "null", "colour=red"]) assert.equal(await paint(body), noObject);

@@ -2,9 +2,8 @@ import type { z } from "zod";
 import { includesRole } from "../../../brick/cluster/records/accounts.ts";
 import { printable } from "../../../brick/printable.ts";
 import { parseWithChoices } from "../../input/read-choice.ts";
-import { wrongValuesText } from "../../state/wrong-values.ts";
 import type { Admin, Caller } from "../admin/admin.ts";
-import { outwaiting, Refusal, replyOf } from "../admin/refusal.ts";
+import { outwaiting, Refusal, replyOf, WrongValuesRefusal } from "../admin/refusal.ts";
 import type { Route } from "../admin/route.ts";
 import { type AdminFault, type AdminFaultCode, statusOfFault } from "../api.ts";
 import { dryRun, dryRunField, hasDryRun } from "../dry-run/dry-run.ts";
@@ -42,6 +41,9 @@ export function faultAnswer(code: AdminFaultCode, message: string): HttpAnswer {
 /** A message may quote the request, and is shown in terminals. */
 export function answerOf(fault: AdminFault): HttpAnswer {
   const error = { ...fault, message: fault.message.split("\n").map(printable).join("\n") };
+  error.wrongValues &&= error.wrongValues.map(({ field, text }) => {
+    return { field: printable(field), text: printable(text) };
+  });
   return { status: statusOfFault[error.code], body: { error } };
 }
 
@@ -146,7 +148,16 @@ export async function carryOut(
   const { code, message, askAnother } = reply.fault;
   // The change may have committed before the leader was lost, so the client must not just retry.
   if (askAnother && (await hasBegun)) return faultAnswer(code, uncertainText(message, name));
-  return answerOf(reply.fault);
+  const switches = advisedSwitches(route, message);
+  return answerOf({ ...reply.fault, ...(switches.length > 0 && { switches }) });
+}
+
+/** Messages name the command line's options. Those in `backticks` belong to another command. */
+function advisedSwitches({ input: { shape } }: Route, message: string): string[] {
+  const options = message.replace(/`[^`]*`/g, "").match(/(?<= --)[a-z-]+/g) ?? [];
+  return [...new Set(options)]
+    .map((option) => option.replace(/-(\w)/g, (_dash, letter: string) => letter.toUpperCase()))
+    .filter((field) => typeOf(shape, field) === "boolean");
 }
 
 /**
@@ -191,9 +202,7 @@ function checkedInput({ name, route, inPath }: Found, { method, query, body }: H
   }
   const whole = { ...given, ...parsedTexts(shape, inPath) };
   const checked = parseWithChoices(route.input, whole);
-  if (!checked.success) {
-    throw new Refusal("invalid", wrongValuesText(checked.error, whole, hiddenFields));
-  }
+  if (!checked.success) throw new WrongValuesRefusal(checked.error, whole, hiddenFields);
   const [ignored] = [...droppedKeys(whole, checked.data), ...idleFields(route, whole)];
   if (ignored !== undefined) throw new Refusal("invalid", `${ignored}; leave it out`);
   return { input: checked.data, isDryRun: isDryRun === true };
@@ -222,12 +231,17 @@ function idleFields({ needs = {}, excludes = {} }: Route, given: Record<string, 
 /** Paths and queries have only text. This parses it where the schema wants a number or boolean. */
 function parsedTexts(shape: z.ZodObject["shape"], texts: Readonly<Record<string, string>>) {
   const parse = (field: string, text: string): unknown => {
-    let def = Object.hasOwn(shape, field) ? shape[field].def : {};
-    while ("innerType" in def) def = def.innerType.def;
-    if (def.type === "number" && /^-?\d+(?:\.\d+)?$/.test(text)) return Number(text);
-    return def.type === "boolean" && /^(?:true|false)$/.test(text) ? text === "true" : text;
+    const type = typeOf(shape, field);
+    if (type === "number" && /^-?\d+(?:\.\d+)?$/.test(text)) return Number(text);
+    return type === "boolean" && /^(?:true|false)$/.test(text) ? text === "true" : text;
   };
   return Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, parse(key, text)]));
+}
+
+function typeOf(shape: z.ZodObject["shape"], field: string): string | undefined {
+  let def = Object.hasOwn(shape, field) ? shape[field].def : {};
+  while ("innerType" in def) def = def.innerType.def;
+  return def.type;
 }
 
 function jsonIn(body: Buffer): object {

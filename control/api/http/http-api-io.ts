@@ -252,10 +252,8 @@ class HttpApi {
   }
 
   #watch({ request, reply, facts }: Exchange, watcher: Caller): void {
-    const isAllowed = () => {
-      const caller = this.#callerOf(facts);
-      return provenCaller(caller) !== null;
-    };
+    // The stream also ends with a change of role, so that the page asks who its user is now.
+    const isAllowed = () => provenCaller(this.#callerOf(facts))?.role === watcher.role;
     const [{ project }, { watch, node }] = [watcher, this.#deps];
     const live =
       this.#live.get(project) ?? new LiveStream(() => watch.live(project), node.platform.log);

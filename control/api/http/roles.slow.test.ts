@@ -58,6 +58,7 @@ const policy: readonly (readonly [RegExp, Role | null])[] = [
   [/^POST \/v1\/session(?:\/first)?$/, null],
   [/^POST \/v1\/session\/(?:password|end)$/, "viewer"],
   [/^GET \/v1\/(?:audit|credentials|receivers|traces|secret\/recovery-key)$/, "admin"],
+  [/^GET .*\/recovery-file$/, "admin"],
   [/^GET \/v1\/snapshots\/\{name\}\/(?:data|changes)$/, "operator"],
   [/^GET /, "viewer"],
   [/^POST .*\/move$/, "admin"],

@@ -13,9 +13,18 @@ export const auditEntry = z
     from: about(z.string().optional(), "the caller's address"),
     action: about(z.string(), 'the route, or "other requests" if only their number is recorded'),
     fields: about(z.record(z.string(), z.unknown()).optional(), "those that are never secret"),
+    names: about(
+      z.record(z.string(), z.string()).optional(),
+      "of the ids in `fields`, at that time",
+    ),
     outcome: about(z.string(), '"ok", the code of the error, or "various" for other requests'),
     count: about(count.optional(), "the entry stands for this many requests since `firstAt`"),
     firstAt: time.optional(),
   })
   .meta({ id: "AuditEntry" });
 export type AuditEntry = z.infer<typeof auditEntry>;
+
+export const shownAuditEntry = auditEntry.extend({
+  text: about(z.string(), "the action and its fields in one line, with names in place of ids"),
+});
+export type ShownAuditEntry = z.infer<typeof shownAuditEntry>;

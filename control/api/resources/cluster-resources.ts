@@ -58,6 +58,11 @@ const refusal = z.object({
   code: z.enum(Object.keys(statusOfFault) as AdminFaultCode[]),
   message: about(z.string(), "what was wrong, the value, and what would be right"),
   askAnother: about(z.literal(true).optional(), "nothing was changed; try another brick"),
+  wrongValues: about(
+    z.array(z.object({ field: z.string(), text: z.string() })).optional(),
+    "the invalid fields, and what is wrong with each",
+  ),
+  switches: about(z.array(z.string()).optional(), "the boolean fields that the message advises"),
 });
 
 export const fault = z.object({ error: refusal }).meta({ id: "Fault" });
@@ -167,6 +172,7 @@ export const overview = z
   .object({
     clusterId: z.string(),
     brick: about(brickNumber, "the brick that answers"),
+    removed: about(z.literal(true).optional(), "that brick has left, so all else is out of date"),
     build: z.string(),
     health: z.object({
       state: about(z.enum(["ok", "warning", "critical"]), "ok: nothing needs the operator"),
@@ -483,6 +489,7 @@ export const session = z
     user: about(z.string().optional(), "absent for an API token and for the command line"),
     role: z.enum(roles),
     project: projectField,
+    passwordless: about(z.literal(true).optional(), "the user has not chosen a password"),
   })
   .meta({ id: "Session" });
 export type Session = z.infer<typeof session>;

@@ -20,15 +20,16 @@ const keyGoneMsMax = 10_000;
 
 interface Deletion extends Record<"force" | "now" | "keepSnapshots" | "unattended", boolean> {
   readonly name: string;
+  readonly withSnapshots?: boolean | undefined;
   readonly ifAccessVersion?: number | undefined;
 }
 
 /**
  * Deletes a volume, and returns its uuid. `force` deletes it even while hosts use it. `now`
- * destroys its data at once.
+ * destroys its data at once, and `withSnapshots` its snapshots too.
  */
 export async function deleteVolume(admin: Admin, request: Deletion): Promise<string> {
-  const { name, force, now, keepSnapshots, unattended } = request;
+  const { name, force, now, keepSnapshots, withSnapshots, unattended } = request;
   const state = await admin.fresh();
   const deleted = deletedCalled(state, name);
   if (volumeCalled(state, name) === undefined && deleted.length > 0) {
@@ -42,16 +43,13 @@ export async function deleteVolume(admin: Admin, request: Deletion): Promise<str
   const sessions = await checkUse(admin.node, "delete", volume, force);
   // A host that logs in after this check loses the volume when the command is applied. Its
   // writes are kept, unless the operator wants the data destroyed.
-  const keepMs = now ? 0 : keepDeletedMs;
-  await admin.submit({
-    type: "deleteVolume",
-    uuid,
-    keepMs,
-    sessions,
-    keepSnapshots,
-    unattended,
-    ifAccessVersion: request.ifAccessVersion,
-  });
+  const keepMs = now && !withSnapshots ? 0 : keepDeletedMs;
+  const { ifAccessVersion } = request;
+  await admin.submitAll([
+    { type: "deleteVolume", uuid, keepMs, sessions, keepSnapshots, unattended, ifAccessVersion },
+    // Only a deleted volume takes its snapshots along.
+    ...(withSnapshots ? [{ type: "destroyVolume", uuid, why: "asked" } as const] : []),
+  ]);
   await untilKeysAreGone(admin, [volume]);
   return uuid;
 }

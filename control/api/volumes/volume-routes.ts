@@ -282,6 +282,7 @@ export const volumeRoutes = {
       name,
       force: forceField,
       now: about(z.boolean().default(false), "destroy the data at once"),
+      withSnapshots: about(z.boolean().optional(), "and its snapshots; else 409 if it has any"),
       ifAccessVersion: ifSameAccess,
       keepSnapshots,
       unattended: about(
@@ -289,6 +290,8 @@ export const volumeRoutes = {
         "once it is destroyed, the kept snapshots of schedules with a selector expire by age",
       ),
     }),
+    needs: { withSnapshots: "now" },
+    excludes: { withSnapshots: "keepSnapshots", unattended: "withSnapshots" },
     reply: z.object({
       uuid: z.string(),
       deleted: about(deletedVolume.optional(), "absent: it is destroyed"),
@@ -407,10 +410,7 @@ export const volumeRoutes = {
     commands: ["volume deny"],
     input: z.object({
       name,
-      to: about(
-        z.union([z.literal("everyone"), hostName]),
-        "a host's iSCSI name, or everyone",
-      ),
+      to: about(z.union([z.literal("everyone"), hostName]), "a host's iSCSI name, or everyone"),
       ifAccessVersion,
       force: forceField,
     }),

@@ -146,7 +146,7 @@ function snapshotsInTheWay(state: ClusterState, uuid: string, keepMs: number): s
   // Snapshots taken for backups are useless without the volume, so they do not block deletion.
   const wanted = snapshots.filter(({ name }) => !name.startsWith(backupPrefix));
   if (wanted.length === 0 || keepMs > 0) return null;
-  return `it has ${counted(wanted.length, "snapshot")}, which would be destroyed with it; delete it without --now first, so that all can still be restored, or add --keep-snapshots`;
+  return `it has ${counted(wanted.length, "snapshot")}, which would be destroyed with it; add --with-snapshots or --keep-snapshots, or delete it without --now, so that all can still be restored`;
 }
 
 /** Snapshots lack what a restore has not fetched yet, and only a volume in use fetches it. */

@@ -111,7 +111,13 @@ test("a repository at the address of another one is refused before its store is 
   const request = operator.newRepository();
   await order("POST /v1/repositories", request);
   const made = t.mock.method(MemoryWorker.prototype, "examine");
-  assert.match(await refusal("POST /v1/repositories", { ...request, name: "twin" }), /already/);
+  const { address } = request;
+  const spellings = [address, `${address}/`, `/${address}/.`, `/mnt/..${address}`];
+  for (const place of [...spellings.map((address) => ({ address })), { address, brick: 1 }]) {
+    assert.match(await refusal("POST /v1/repositories", { ...place, name: "twin" }), /already/);
+  }
+  const again = await refusal("POST /v1/repositories", { address, name: "twin" });
+  assert.match(again, /cannot add repository twin/);
   assert.equal(made.mock.callCount(), 0);
 });
 

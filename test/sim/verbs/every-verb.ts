@@ -146,6 +146,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     ...{ endpoint: "", region: "", accessKeyId: "", secretAccessKey: "" },
     ...{ encrypt: true, bytesPerSecondMax: 100 * MiB, id: has.id() },
   }),
+  "GET /v1/repositories/{name}/recovery-file": ofRepository(),
   "POST /v1/repositories/{name}/confirm": ofRepository({ key: memoryIdentity }),
   "POST /v1/repositories/{name}/test": ofRepository(),
   "POST /v1/repositories/{name}/forget": ofRepository(),
@@ -216,7 +217,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/secret/rotate": async (has) => ({ without: [has.absent] }),
   "GET /v1/hosts": none,
   "GET /v1/hosts/{name}": ofHost,
-  "POST /v1/hosts": async (has) => ({ name: has.hostName(), chap: { user: "host" } }),
+  "POST /v1/hosts": async (has) => ({ name: has.hostName(), chap: { user: has.name() } }),
   "POST /v1/hosts/{name}/remove": ofHost,
   "POST /v1/hosts/{name}/move": async (has) => ({
     ...(await ofHost(has)),

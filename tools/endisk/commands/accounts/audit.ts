@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { printable } from "../../../../brick/printable.ts";
-import type { AuditEntry } from "../../../../control/api/resources/audit-resources.ts";
+import type { ShownAuditEntry } from "../../../../control/api/resources/audit-resources.ts";
 import { timeOf } from "../../../../control/api/resources/fields.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { parseOptional } from "../../command-line/options.ts";
@@ -14,16 +14,22 @@ export function addAudit(endisk: Command): void {
     endisk
       .command("audit")
       .description("Show who signed in, changed something, read a snapshot or was refused")
-      .option("--since <TIME>", 'show only entries from then on, as in "2026-12-23 21:00" or 7d'),
+      .option("--since <TIME>", 'show only entries from then on, as in "2026-12-23 21:00" or 7d')
+      .option("--find <WORDS>", 'show only entries that have all these words, as in "ada delete"'),
   )
     .addHelpText("after", "\nWith --json, each line is one entry. The oldest comes first.")
-    .action(async (options: AdminOptions & { since?: string }) => {
+    .action(async (options: AdminOptions & { since?: string; find?: string }) => {
       const sinceMs = parseOptional("--since", options.since, pastTimeSchema);
       const since = sinceMs === null ? undefined : timeOf(sinceMs);
       const lineOf = options.json === true ? JSON.stringify : auditLine;
       let after: string | undefined;
       do {
-        const page = await ask(options, "GET /v1/audit", { since, after, limit: pageEntries });
+        const page = await ask(options, "GET /v1/audit", {
+          since,
+          after,
+          find: options.find,
+          limit: pageEntries,
+        });
         const text = page.items.map((entry) => `${lineOf(entry)}\n`).join("");
         const error = await new Promise((resolve) => process.stdout.write(text, resolve));
         // A reader such as `head` may leave early, but an incomplete export must not seem whole.
@@ -34,14 +40,13 @@ export function addAudit(endisk: Command): void {
     });
 }
 
-function auditLine(entry: AuditEntry): string {
-  const { at, outcome, who = "a stranger", from, action, fields, count, firstAt } = entry;
+function auditLine(entry: ShownAuditEntry): string {
+  const { at, outcome, who = "a stranger", from, text, count, firstAt } = entry;
   const parts = [
     timeText(at),
     outcome.padEnd(9),
     from === undefined ? who : `${who} from ${from}`,
-    action,
-    fields && JSON.stringify(fields),
+    text,
     count && `(${count} more since ${timeText(firstAt)})`,
   ];
   // Callers chose some of this text, so it must not forge lines or steer the terminal.

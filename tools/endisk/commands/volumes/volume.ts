@@ -254,7 +254,8 @@ function snapshotsFateText(reply: ReplyOf<"POST /v1/volumes/{name}/delete">): st
   return `\n${its} will be destroyed with it; \`endisk volume destroy ${uuid} --keep-snapshots\` destroys the volume alone`;
 }
 
-type DeleteOptions = AdminOptions & { force?: boolean; now?: boolean; keepSnapshots?: boolean };
+type DeleteOptions = AdminOptions &
+  Partial<Record<"force" | "now" | "keepSnapshots" | "withSnapshots", boolean>>;
 
 function addDeletion(volume: Command): void {
   withClusterOptions(
@@ -266,14 +267,15 @@ function addDeletion(volume: Command): void {
   )
     .option("--force", "delete it even while hosts use it")
     .option("--now", "destroy the data at once; for a deleted volume, use `volume destroy`")
+    .option("--with-snapshots", "with --now: destroy its snapshots too")
     .option("--keep-snapshots", "keep its snapshots; otherwise they are destroyed with it")
     .action(async (given: string, options: DeleteOptions) => {
       const name = parseOption("NAME", given, volumeName);
-      const { force = false, now = false, keepSnapshots } = options;
+      const { force = false, now = false, keepSnapshots, withSnapshots } = options;
       await askAndPrint(
         options,
         "POST /v1/volumes/{name}/delete",
-        { name, force, now, keepSnapshots },
+        { name, force, now, keepSnapshots, withSnapshots },
         (reply) => deletionText(name, reply.deleted, now) + snapshotsFateText(reply),
       );
     });
