@@ -38,6 +38,8 @@ export interface AuditQuery {
   readonly after?: string | undefined;
   readonly newestFirst: boolean;
   readonly limit: number;
+  /** Absent: all entries. */
+  readonly matches?: ((entry: AuditEntry) => boolean) | undefined;
 }
 
 /** The file to which this brick adds the entries of one series. */
@@ -81,7 +83,7 @@ export class AuditLog {
 
   /** One page of this brick's copy. It reads only the files that may have entries of that page. */
   async read(query: AuditQuery): Promise<{ items: AuditEntry[]; next?: string }> {
-    const { sinceMs, after, newestFirst, limit } = query;
+    const { sinceMs, after, newestFirst, limit, matches = () => true } = query;
     // Multiplying by `order` makes times ascend in the order of the page.
     const order = newestFirst ? -1 : 1;
     const startOf = (file: AuditFile) => order * (newestFirst ? file.lastMs : file.firstMs);
@@ -99,7 +101,7 @@ export class AuditLog {
       const bytes = await this.#files.read(file.name);
       if (bytes === null) continue;
       const entries = linesOf(bytes).map((line) => JSON.parse(line) as AuditEntry);
-      found = [...found, ...entries.filter(isWanted)]
+      found = [...found, ...entries.filter(isWanted).filter(matches)]
         .sort((a, b) => compare(a.id, b.id))
         .slice(0, limit + 1);
     }

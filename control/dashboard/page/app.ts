@@ -1,16 +1,16 @@
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useErrorBoundary, useState } from "preact/hooks";
 import type { AdminReply } from "../../api/api.ts";
 import type { Session } from "../../api/resources/cluster-resources.ts";
 import { AccessPage } from "./access/access-page.ts";
 import { AuditPage } from "./access/audit-page.ts";
 import { BackupsPage } from "./backups/backups-page.ts";
 import { BricksPage } from "./bricks/bricks-page.ts";
-import { api } from "./cluster/api.ts";
+import { api, endLeftSession, leaveSession } from "./cluster/api.ts";
 import { useLive } from "./cluster/live.ts";
 import { root, withoutRoot } from "./cluster/root.ts";
 import { EventsPage } from "./events/events-page.ts";
 import { Frame } from "./frame/frame.ts";
-import { lostBanner } from "./frame/lost-banner.ts";
+import { lostBanner, removedPanel } from "./frame/lost-banner.ts";
 import { type Carried, Page, type PageContext } from "./frame/page-context.ts";
 import { isOpenTo, type Place, placeOf } from "./frame/places.ts";
 import { LossQuestion, Warnings } from "./frame/warnings.ts";
@@ -19,7 +19,8 @@ import { LoginPage } from "./login/login-page.ts";
 import { MirrorsPage } from "./mirrors/mirrors-page.ts";
 import { OverviewPage } from "./overview/overview-page.ts";
 import { emptyPanel, loadingRows } from "./parts/empty.ts";
-import { html } from "./parts/html.ts";
+import { type Children, html } from "./parts/html.ts";
+import { withCode } from "./parts/notice.ts";
 import { ProjectsPage } from "./projects/projects-page.ts";
 import { ReceiversPage } from "./receivers/receivers-page.ts";
 import { sentence } from "./text/words.ts";
@@ -33,7 +34,13 @@ const retryMs = 2_000;
 /** Shows the sign-in form, or the dashboard once there is a session. */
 export function App() {
   const [answer, setAnswer] = useState<AdminReply<Session> | null>(null);
-  const ask = () => api("GET /v1/session").then(setAnswer);
+  const ask = async () => {
+    await endLeftSession();
+    const reply = await api("GET /v1/session");
+    const isSilent = !reply.ok && reply.fault.code === "unavailable";
+    // An open dashboard stays, and says itself that its brick is lost.
+    setAnswer((old) => (old !== null && isSilent ? old : reply));
+  };
   useEffect(() => void ask(), []);
   const code = answer === null || answer.ok ? "" : answer.fault.code;
   useEffect(() => {
@@ -46,25 +53,31 @@ export function App() {
   if (answer === null) return null;
   if (code === "sign_in" || hasLink) return html`<${LoginPage} onSignedIn=${ask} />`;
   if (!answer.ok) return noDashboard(sentence(answer.fault.message));
-  const onSignOut = () => api("POST /v1/session/end").then(ask);
-  return html`<${Dashboard} session=${answer.value} onRefused=${ask} onSignOut=${onSignOut} />`;
+  const onSignOut = () => {
+    leaveSession();
+    const message = "you are signed out in this browser, and it waits for the brick's answer";
+    setAnswer({ ok: false, fault: { code: "unavailable", message } });
+    void ask();
+  };
+  return html`<${Dashboard} session=${answer.value} onDoubt=${ask} onSignOut=${onSignOut} />`;
 }
 
 function noDashboard(why: string) {
   return html`<main class="first"><h1 class="unseen">END</h1>
-    ${emptyPanel("The cluster cannot be shown", `${why} The page retries automatically.`)}</main>`;
+    ${emptyPanel("The cluster cannot be shown", withCode(`${why} The page retries automatically.`))}</main>`;
 }
 
 interface DashboardProps {
   readonly session: Session;
-  readonly onRefused: () => void;
+  /** The session may have ended, or have another role. */
+  readonly onDoubt: () => void;
   readonly onSignOut: () => void;
 }
 
 const toastMs = 4_000;
 
-function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
-  const { live, isFresh } = useLive(onRefused);
+function Dashboard({ session, onDoubt, onSignOut }: DashboardProps) {
+  const { live, isFresh } = useLive(onDoubt);
   const { place, carried, go } = usePlace();
   const [said, say] = useState("");
   useEffect(() => {
@@ -73,17 +86,28 @@ function Dashboard({ session, onRefused, onSignOut }: DashboardProps) {
   }, [said]);
   if (live === null && !isFresh) return noDashboard("This brick does not answer.");
   if (live === null) return html`<main class="first">${loadingRows(5)}</main>`;
+  if (live.overview.removed) return removedPanel(live);
   const may = { mayChange: session.role !== "viewer", isAdmin: session.role === "admin" };
   const page: PageContext = { live, session, now: new Date(live.at), ...may, go, say };
   return html`<${Page.Provider} value=${page}>
-    <${Frame} live=${live} session=${session} place=${place} go=${go} onSignOut=${onSignOut} say=${say}>
+    <${Frame} live=${live} session=${session} place=${place} go=${go} onSignOut=${onSignOut}
+      onSessionChange=${onDoubt} say=${say}>
       ${lostBanner(live, isFresh)}
       <${Warnings} />
-      ${shown(isOpenTo(session, place.at) ? place : { at: "unknown" }, carried)}
+      <${Guarded} key=${place.at}>
+        ${shown(isOpenTo(session, place.at) ? place : { at: "unknown" }, carried)}
+      <//>
     <//>
     <${LossQuestion} />
     <div class="said" role="status">${said !== "" && html`<p>${said}</p>`}</div>
   <//>`;
+}
+
+/** A fault in one page must not blank the frame, which leads to the others. */
+function Guarded({ children }: { children: Children }) {
+  const [error] = useErrorBoundary((error) => reportError(error));
+  if (error === undefined) return children;
+  return emptyPanel("This page cannot be shown", `This is a fault in END: ${error}`);
 }
 
 function shown(place: Place, { newHost }: Carried) {

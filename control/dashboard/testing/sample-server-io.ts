@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
+import { auditText } from "../../api/audit/audit-text.ts";
 import { mergePatchOf } from "../../api/http/merge-patch.ts";
 import { pageFile } from "../page-files-io.ts";
 import {
@@ -100,7 +101,9 @@ async function answer(
     "/v1/api-tokens": () => ({ items: sampleTokens }),
     "/v1/credentials": () => ({ items: sampleCredentials }),
     "/v1/receivers": () => ({ items: sampleReceivers }),
-    "/v1/audit": () => ({ items: sampleAuditEntries }),
+    "/v1/audit": () => ({
+      items: sampleAuditEntries.map((it) => ({ ...it, text: auditText(it) })),
+    }),
   };
   const resource =
     volume === undefined

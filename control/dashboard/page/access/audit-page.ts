@@ -1,13 +1,13 @@
 import { useState } from "preact/hooks";
-import type { AuditEntry } from "../../../api/resources/audit-resources.ts";
+import type { ShownAuditEntry } from "../../../api/resources/audit-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useTitle } from "../frame/title.ts";
 import { whenLoaded } from "../parts/empty.ts";
-import { html } from "../parts/html.ts";
+import { html, typed } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
-import { exactText } from "../text/date-time.ts";
-import { capital } from "../text/words.ts";
+import { momentText } from "../text/date-time.ts";
+import { capital, printable } from "../text/words.ts";
 
 const rowsAtOnce = 100;
 
@@ -15,18 +15,28 @@ export function AuditPage() {
   const { now } = usePage();
   /** The id of the last entry of each newer page. */
   const [trail, setTrail] = useState<readonly string[]>([]);
-  const query = { newestFirst: true, limit: rowsAtOnce, after: trail.at(-1) };
+  const [find, setFind] = useState("");
+  const query = { newestFirst: true, limit: rowsAtOnce, after: trail.at(-1), find };
+  // A search may read the whole log, so it begins with Enter, and not with every key.
+  const onSearch = (event: Event) => {
+    setFind(typed(event));
+    setTrail([]);
+  };
   const entries = useList("GET /v1/audit", query, 0);
   useTitle("Audit log");
   return html`<div class="page">
     <header class="title"><div><h1>Audit log</h1>
       <p>Sign-ins, changes, reads of snapshots and refusals, the newest
-        first. <code>endisk audit --json</code> exports them.</p></div></header>
+        first. <code>endisk audit --json</code> exports them.</p></div>
+      <div class="actions"><input class="field search" type="search" maxlength="200"
+        placeholder="Find words, then Enter" aria-label="Find entries" onChange=${onSearch}
+        onInput=${(event: Event) => typed(event) === "" && onSearch(event)} /></div>
+    </header>
     ${whenLoaded(
       entries,
       (list) => html`<section class="panel">${
         list.length === 0
-          ? html`<p class="soft pad">No entries.</p>`
+          ? html`<p class="soft pad" role="status">No entries.</p>`
           : html`<ul class="feed wide audit">${list.map((entry) => entryRow(entry, now))}</ul>`
       }</section>
       <div class="actions">
@@ -37,16 +47,15 @@ export function AuditPage() {
   </div>`;
 }
 
-function entryRow(entry: AuditEntry, now: Date) {
-  const { id, at, who = "a stranger", from, action, fields = {}, outcome, count } = entry;
-  const values = Object.entries(fields).map(([name, value]) => `${name} ${JSON.stringify(value)}`);
+function entryRow(entry: ShownAuditEntry, now: Date) {
+  const { id, at, who = "a stranger", from, text, outcome, count } = entry;
   const notes = [
-    exactText(new Date(at), now),
+    momentText(new Date(at), now),
     from !== undefined && `from ${from}`,
     outcome !== "ok" && outcome,
     count !== undefined && `${count} more`,
   ];
   return html`<li key=${id}>${outcome === "ok" ? icon("info", "info") : icon("warning", "warning")}
-    <span><b>${capital(who)}:</b> ${[action, ...values].join(", ")}</span>
+    <span><b>${capital(who)}:</b> ${printable(text)}</span>
     <small>${notes.filter((note) => note !== false).join(", ")}</small></li>`;
 }

@@ -47,7 +47,7 @@ export function AddRepository({ onAdded, onClose }: AddRepositoryProps) {
     )}</div></fieldset>
     ${text("Name", name, setName, "offsite")}
     <${StoreFields} input=${store} onInput=${setStore} />
-    <label class="check"><input type="checkbox" checked=${encrypt} disabled=${isOnServers}
+    <label class="check"><input type="checkbox" name="encrypt" checked=${encrypt} disabled=${isOnServers}
         onChange=${() => setWantsKey(!wantsKey)} />
       <span><b>Encrypt</b><small>Those who store the backups cannot read them.</small></span></label>
     <label class="check"><input type="checkbox" checked=${isThere} onChange=${() => setThere(!isThere)} />

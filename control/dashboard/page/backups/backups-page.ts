@@ -8,7 +8,8 @@ import { Confirm } from "../parts/dialog.ts";
 import { emptyPanel, loadingRows } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
-import { notice, refusalNotice } from "../parts/notice.ts";
+import { notice } from "../parts/notice.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 import { keepText } from "../snapshots/keep-rules.ts";
 import { selectorPanel } from "../snapshots/selector-fields.ts";
 import { spanText } from "../text/date-time.ts";
@@ -128,7 +129,7 @@ function Dialogs({ asked, names, known, planned, recoveryFiles, onAdded, onClose
     const { name } = repository;
     switch (verb) {
       case "confirm":
-        return html`<${RecoveryFile} repository=${repository} recoveryFile=${recoveryFiles[name] ?? null}
+        return html`<${RecoveryFile} repository=${repository} recoveryFile=${Object.hasOwn(recoveryFiles, name) ? recoveryFiles[name] : null}
           onDone=${onClose} onClose=${onClose} />`;
       case "restore":
         return html`<${RestoreBackup} repository=${name} volume=${null} onClose=${onClose} />`;

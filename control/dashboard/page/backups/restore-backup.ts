@@ -1,7 +1,7 @@
 import { useId, useState } from "preact/hooks";
 import { requestKeys } from "../../../../brick/cluster/records/request-labels.ts";
 import type { Backup } from "../../../api/resources/backup-resources.ts";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { portalsOf } from "../cluster/portals.ts";
 import { usePage } from "../frame/page-context.ts";
@@ -10,7 +10,7 @@ import { Confirm, Dialog } from "../parts/dialog.ts";
 import { whenLoaded } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
 import { hasProblem, problemMark } from "../parts/problems.ts";
-import { exactText } from "../text/date-time.ts";
+import { momentText } from "../text/date-time.ts";
 import { sizeText } from "../text/size.ts";
 import { type ColdData, ColdDataChoice } from "../volumes/cold-data.ts";
 import { protectionChoice } from "../volumes/protection-choice.ts";
@@ -64,11 +64,10 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
   const names = [...new Set(backups.map(({ volume }) => volume))].sort();
   const as = name ?? `${chosen.volume}-restored`;
   const fields = { backup: chosen.id, repository, as, project: isOwned ? undefined : null };
-  const act = () =>
-    api("POST /v1/backups/{backup}/restore", {
-      ...fields,
-      ...(form && { ...form, code: form.code ?? "off" }),
-    });
+  const act = change("POST /v1/backups/{backup}/restore", {
+    ...fields,
+    ...(form && { ...form, code: form.code ?? "off" }),
+  });
   const labels = Object.entries(chosen.labels ?? {}).filter(([key]) => !requestKeys.includes(key));
   const onDone = () => {
     say(`${as} can be used while it is being restored`);
@@ -87,19 +86,19 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
           onChange=${(event: Event) => choose(own[Number(typed(event))]!)}>
           ${own.map(
             (backup, at) =>
-              html`<option value=${at} selected=${backup === chosen}>${exactText(new Date(backup.takenAt), now)}${isDamaged(backup) && ", may be damaged"}</option>`,
+              html`<option value=${at} selected=${backup === chosen}>${momentText(new Date(backup.takenAt), now)}${isDamaged(backup) && ", may be damaged"}</option>`,
           )}</select></div>
     </div>
     ${problemMark(chosen)}
     <div><label for=${`${id}-name`}>Name of the new volume</label>
-      <input id=${`${id}-name`} class="field" autocomplete="off" spellcheck=${false} required value=${as}
+      <input id=${`${id}-name`} name="as" class="field" autocomplete="off" spellcheck=${false} required value=${as}
         onInput=${(event: Event) => setName(typed(event))} />
       <p class="hint">${sizeText(chosen.sizeBytes)}. It can be used at once: data that is not restored yet is fetched
         when a host reads it.</p></div>
     ${labels.length > 0 && html`<p class="hint">Its labels: ${labels.map((pair) => pair.join("=")).join(", ")}</p>`}
     ${
       chosen.project !== undefined &&
-      html`<label class="check"><input type="checkbox" checked=${isOwned} onChange=${() => setOwned(!isOwned)} />
+      html`<label class="check"><input type="checkbox" name="project" checked=${isOwned} onChange=${() => setOwned(!isOwned)} />
         <span>Give it to project ${chosen.project} again</span></label>`
     }
     <label class="check"><input type="checkbox" checked=${form !== null}

@@ -49,7 +49,7 @@ export function StoreFields({ input, onInput }: StoreFieldsProps) {
   const id = useId();
   const field = (name: Texts, label: string, more: object = {}) => html`<div>
     <label for=${`${id}-${name}`}>${label}</label>
-    <input id=${`${id}-${name}`} class="field" autocomplete="off" spellcheck=${false} value=${input[name]}
+    <input id=${`${id}-${name}`} name=${name} class="field" autocomplete="off" spellcheck=${false} value=${input[name]}
       ...${more} onInput=${(event: Event) => onInput({ ...input, [name]: typed(event) })} /></div>`;
   if (input.kind === "s3") {
     return html`<div class="two">
@@ -59,12 +59,12 @@ export function StoreFields({ input, onInput }: StoreFieldsProps) {
       ${field("secretAccessKey", "Secret access key", { required: true, type: "password" })}
       ${field("region", "Region", { placeholder: "if the service needs one" })}
       <div><label for=${id}>CA certificate</label>
-        <textarea id=${id} class="field code" rows="1" spellcheck=${false} placeholder="if the store has a private CA"
+        <textarea id=${id} name="ca" class="field code" rows="1" spellcheck=${false} placeholder="if the store has a private CA"
           value=${input.ca} onInput=${(event: Event) => onInput({ ...input, ca: typed(event) })}></textarea></div></div>`;
   }
   if (input.kind === "servers") {
     return html`<div><label for=${id}>Access tokens, one per line</label>
-      <textarea id=${id} class="field code" rows="4" spellcheck=${false} required
+      <textarea id=${id} name="secretAccessKey" class="field code" rows="4" spellcheck=${false} required
         onInput=${(event: Event) => onInput({ ...input, secretAccessKey: typed(event) })}></textarea>
       <p class="hint">On each backup server, <code>endisk backup-server open</code> prints one.</p></div>`;
   }
@@ -72,7 +72,7 @@ export function StoreFields({ input, onInput }: StoreFieldsProps) {
   return html`<div class="two">
     ${field("address", "Folder", { required: true, placeholder: "/srv/backup" })}
     <div><label for=${id}>Which bricks have it</label>
-      <select id=${id} class="field" onChange=${onBrick}>
+      <select id=${id} name="brick" class="field" onChange=${onBrick}>
         <option value="0" selected=${input.brick === 0}>All, by a shared mount</option>
         ${Object.values(live.bricks).map(
           ({ number }) =>

@@ -1,12 +1,14 @@
 import { useId, useState } from "preact/hooks";
 import type { ReplyOf } from "../../../api/client/api-call.ts";
 import { api } from "../cluster/api.ts";
+import { bestPortalOf } from "../cluster/portals.ts";
 import { usePage } from "../frame/page-context.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { Dialog, useChange } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
-import { notice, refusalNotice } from "../parts/notice.ts";
+import { notice } from "../parts/notice.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 import { spanText } from "../text/date-time.ts";
 import { hostPattern, isLoopback, joinCommand, setupCommand } from "./join-command.ts";
 
@@ -18,7 +20,7 @@ export function AddBrick({ onClose }: { onClose: () => void }) {
   const [before] = useState(() => new Set(Object.keys(live.bricks)));
   const { isBusy, refusal, carryOut } = useChange();
   const id = useId();
-  const apiAddress = live.bricks[String(live.overview.brick)]!.apiAddress;
+  const apiAddress = (live.bricks[live.overview.brick] ?? bestPortalOf(live)).apiAddress;
   const joined = Object.values(live.bricks).find(
     ({ number, status }) => !before.has(String(number)) && status !== "joining",
   );
@@ -33,7 +35,7 @@ export function AddBrick({ onClose }: { onClose: () => void }) {
           pattern=${hostPattern} title="A name or address, without a port" placeholder="10.0.0.6"
           value=${host} readonly=${token !== null}
           onInput=${(event: Event) => setHost(typed(event))} />
-        <p class="hint">The other bricks and your hosts must reach it there.</p></div>
+        <p class="hint">Without a port. The other bricks and your hosts must reach it there.</p></div>
       ${
         host !== "" &&
         isLoopback(apiAddress) &&

@@ -84,6 +84,7 @@ export function BrickQuestion({ brick, verb, onClose }: BrickQuestionProps) {
   return html`<${Confirm} title=${title} verb=${button} isDanger=${isDanger}
     ...${isDanger ? { mustType: name } : {}} act=${act(brick.number)} onDone=${onDone} onClose=${onClose}>
     <p>${text}</p>
+    <input type="hidden" name="lost" data-label="Remove as lost" />
     ${
       verb === "drain" &&
       lastingBricks(Object.values(live.bricks)) <= bricksWanted &&

@@ -1,7 +1,7 @@
 import type { Brick, Job, Volume } from "../../../api/resources/cluster-resources.ts";
 import { html } from "../parts/html.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
-import { tag } from "../parts/notice.ts";
+import { tag, withCode } from "../parts/notice.ts";
 import { problemMark } from "../parts/problems.ts";
 import { spanText } from "../text/date-time.ts";
 import { partText } from "../text/size.ts";
@@ -42,7 +42,7 @@ export function brickRow(
 const hostOf = (address: string) => address.slice(0, address.lastIndexOf(":"));
 
 function leftText(job: Job | undefined) {
-  if (job?.waitsFor !== undefined) return html`<span>${sentence(job.waitsFor)}</span>`;
+  if (job?.waitsFor !== undefined) return html`<span>${withCode(sentence(job.waitsFor))}</span>`;
   if (job?.leftSeconds === undefined) return null;
   return html`<span>About ${spanText(job.leftSeconds)} left</span>`;
 }

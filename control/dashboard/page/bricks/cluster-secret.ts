@@ -2,11 +2,12 @@ import { useEffect, useState } from "preact/hooks";
 import type { AdminReply } from "../../../api/api.ts";
 import { api, change } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
-import { CodeBlock } from "../parts/code-block.ts";
+import { CodeBlock, saveButtons } from "../parts/code-block.ts";
 import { Confirm, Dialog } from "../parts/dialog.ts";
 import { loadingRows } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
-import { notice, refusalNotice } from "../parts/notice.ts";
+import { notice } from "../parts/notice.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 
 const pollEveryMs = 500;
 
@@ -71,7 +72,8 @@ function RecoveryKey({ onClose }: { onClose: () => void }) {
         html`${notice("warning", html`<b>Keep this key outside the cluster.</b> If the systems of all machines are lost, encrypted volumes cannot be read without it.`)}
           <${CodeBlock} text=${reply.value.recoveryKey} label="Recovery key" />`
       }
-      <div class="actions"><button type="button" class="button main" onClick=${onClose}>Done</button></div>
+      <div class="actions">${reply?.ok && saveButtons(`${reply.value.recoveryKey}\n`, "endisk-recovery.key")}
+        <button type="button" class="button main" onClick=${onClose}>Done</button></div>
     </div>
   <//>`;
 }

@@ -28,7 +28,7 @@ export function joinCommand({ host, api, token }: JoinFacts): string {
   ].join("\n");
 }
 
-/** Matches a host name or an address, and no shell metacharacters. */
-export const hostPattern = "[A-Za-z0-9][A-Za-z0-9.:\\-]*";
+/** Matches a host name or an address without a port, and no shell metacharacters. */
+export const hostPattern = "[A-Za-z0-9][A-Za-z0-9.\\-]*|(?:[0-9A-Fa-f]*:){2,7}[0-9A-Fa-f.]*";
 
 export const isLoopback = (host: string) => /^(?:127\.|::1$|\[::1\]|localhost$)/.test(host);

@@ -3,7 +3,7 @@ import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { useChange } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
-import { refusalNotice } from "../parts/notice.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 
 type Mode = Overview["rebalance"];
 

@@ -1,6 +1,7 @@
 import type { AdminReply } from "../../../api/api.ts";
 import {
   type Api,
+  type ApiRequest,
   apiOver,
   dryRunAt,
   type InputOf,
@@ -10,7 +11,7 @@ import {
   warningsIn,
 } from "../../../api/client/api-call.ts";
 import { root } from "./root.ts";
-import { keepSessionKey, sessionHeaders } from "./session-key.ts";
+import { dropSessionKey, keepSessionKey, sessionHeaders } from "./session-key.ts";
 
 const timeoutMs = 60_000;
 
@@ -49,23 +50,49 @@ export interface Change {
   losses(): Promise<readonly string[] | null>;
   /** Without `areLossesShown`, it asks the user as `api` does. */
   make(areLossesShown: boolean): Promise<AdminReply<unknown>>;
+  /** The same call with these boolean fields set. */
+  with(switches: readonly string[]): Change;
 }
 
 export function change<Name extends RouteName>(route: Name, fields: InputOf<Name>): Change {
   return {
     key: JSON.stringify([route, fields]),
     losses: async () => {
+      if (!mayLose(route)) return [];
       const found = await dryRunAt(send, route, fields);
       return found.ok ? found.value.losses : null;
     },
     make: (areLossesShown) => (areLossesShown ? send : api)(route as RouteName, fields as never),
+    with: (switches) =>
+      change(route, { ...fields, ...Object.fromEntries(switches.map((field) => [field, true])) }),
   };
 }
 
-const send = apiOver(async ({ method, path, body, isDryRun }) => {
+/** The proof of a session that the user has left, but the cluster has not ended yet. */
+let leftSession: Record<string, string> | null = null;
+
+/** Signs this browser out at once, even if the brick is dead. `endLeftSession` does the rest. */
+export function leaveSession(): void {
+  leftSession = dropSessionKey();
+}
+
+/** Ends the session that was left, if there is one. It has to be repeated until a brick answers. */
+export async function endLeftSession(): Promise<void> {
+  const proof = leftSession;
+  if (proof === null) return;
+  const reply = await apiOver((request) => exchange(request, proof))("POST /v1/session/end");
+  if (reply.ok || reply.fault.code !== "unavailable") leftSession = null;
+}
+
+const send = apiOver((request) => exchange(request, sessionHeaders()));
+
+async function exchange(
+  { method, path, body, isDryRun }: ApiRequest,
+  proof: Record<string, string>,
+): Promise<AdminReply<unknown>> {
   try {
     const signal = AbortSignal.timeout(timeoutMs);
-    const headers = { ...sessionHeaders(), "content-type": "application/json" };
+    const headers = { ...proof, "content-type": "application/json" };
     const request = { method, headers, body: method === "POST" ? body : null, signal };
     const reply = await fetch(`${root}${path}`, { ...request, cache: "no-store" });
     keepSessionKey(reply);
@@ -78,4 +105,4 @@ const send = apiOver(async ({ method, path, body, isDryRun }) => {
     const message = `this brick does not answer${doubt}`;
     return { ok: false, fault: { code: "unavailable", message } };
   }
-});
+}

@@ -16,18 +16,20 @@ export interface LiveView {
 const silentMsMax = 7_000;
 const retryMs = 2_000;
 
-export function useLive(onRefused: () => void): LiveView {
+/** `onDoubt` is called when the stream is refused or begins anew: the session may have changed. */
+export function useLive(onDoubt: () => void): LiveView {
   const [view, setView] = useState<LiveView>({ live: null, isFresh: true });
-  useEffect(() => watch(setView, onRefused), []);
+  useEffect(() => watch(setView, onDoubt), []);
   return view;
 }
 
 type SetView = (change: (view: LiveView) => LiveView) => void;
 
 /** Follows the stream, and reconnects when it breaks. Returns a function that stops it. */
-function watch(setView: SetView, onRefused: () => void): () => void {
+function watch(setView: SetView, onDoubt: () => void): () => void {
   let source: AbortController;
   let timer = 0;
+  let hasBegun = false;
   const lose = () => setView((view) => (view.isFresh ? { ...view, isFresh: false } : view));
   const connect = () => {
     let isFirst = true;
@@ -42,15 +44,18 @@ function watch(setView: SetView, onRefused: () => void): () => void {
       awaitData();
       const patch: unknown = JSON.parse(data);
       const base = isFirst;
-      isFirst = false;
-      setView(({ live }) => ({
-        live: (base ? patch : mergePatch(live, patch)) as Live,
-        isFresh: true,
-      }));
+      if (isFirst && hasBegun) onDoubt();
+      [isFirst, hasBegun] = [false, true];
+      setView((view) => {
+        const live = (base ? patch : mergePatch(view.live, patch)) as Live;
+        // Users choose these keys, and "constructor" must not find an inherited member.
+        Object.setPrototypeOf(live.volumes, null);
+        return { live, isFresh: true };
+      });
     };
-    void readEvents(signal, onData, onRefused)
-      .catch(() => {})
-      .then(() => signal.aborted || reconnect());
+    const retry = () => signal.aborted || reconnect();
+    // A brick ends a working stream when its user's session or role changes. That is no outage.
+    void readEvents(signal, onData, onDoubt).then(() => (isFirst ? retry() : connect()), retry);
   };
   const reconnect = () => {
     source.abort();

@@ -13,6 +13,13 @@ export function sessionHeaders(): Record<string, string> {
   return { [header]: localStorage.getItem(item) ?? "" };
 }
 
+/** Without its key, the cookie is no session. Returns the headers that still prove it. */
+export function dropSessionKey(): Record<string, string> {
+  const headers = sessionHeaders();
+  localStorage.removeItem(item);
+  return headers;
+}
+
 /** Keeps the key if the reply has begun a session. */
 export function keepSessionKey({ headers }: Response): void {
   const key = headers.get(header);

@@ -1,6 +1,7 @@
 import type { Event } from "../../../api/resources/cluster-resources.ts";
 import { html } from "../parts/html.ts";
 import { type IconName, icon } from "../parts/icon.ts";
+import { withCode } from "../parts/notice.ts";
 import { capital } from "../text/words.ts";
 
 const pictures: Readonly<Record<string, IconName>> = {
@@ -20,6 +21,6 @@ export function eventRow(event: Event, timeOf: (at: Date) => string) {
     count > 1 && `${count} times`,
   ];
   return html`<li>${icon(picture, severity)}
-    <span>${severity !== "info" && html`<span class="unseen">${severity}: </span>`}${capital(text)}</span>
+    <span>${severity !== "info" && html`<span class="unseen">${severity}: </span>`}${withCode(capital(text))}</span>
     <small>${notes.filter((note) => note !== false).join(", ")}</small></li>`;
 }

@@ -8,9 +8,9 @@ import { icon } from "../parts/icon.ts";
 import { Menu, type MenuItem } from "../parts/menu.ts";
 import { withCode } from "../parts/notice.ts";
 import { sentence } from "../text/words.ts";
-import { ChangePassword } from "./change-password.ts";
+import { ChangePassword, passwordVerb } from "./change-password.ts";
 import { Jump } from "./jump.ts";
-import { isOpenTo, type NavigationItem, navigation, type Place } from "./places.ts";
+import { isOpenTo, type NavigationItem, navigation, type Place, settingsPages } from "./places.ts";
 import { shortcutTexts, singleKeys, useShortcuts } from "./shortcuts.ts";
 import { switchTheme } from "./theme.ts";
 
@@ -20,12 +20,14 @@ interface FrameProps {
   readonly place: Place;
   readonly go: (path: string) => void;
   readonly onSignOut: () => void;
+  readonly onSessionChange: () => void;
   readonly say: (text: string) => void;
   readonly children?: Children;
 }
 
 /** The layout around every page: navigation, search and the user's menu. */
-export function Frame({ live, session, place, go, onSignOut, say, children }: FrameProps) {
+export function Frame(props: FrameProps) {
+  const { live, session, place, go, onSignOut, onSessionChange, say, children } = props;
   const [shown, show] = useState<"jump" | "help" | "password" | null>(null);
   const close = () => show(null);
   const onJump = () => show("jump");
@@ -35,19 +37,13 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
   const items: MenuItem[] = [
     { text: "Light or dark", act: switchTheme },
     { text: "Keyboard shortcuts", act: () => show("help") },
-    { text: "Change password", act: () => show("password") },
+    ...settingsPages(session).map(({ text, path }) => ({ text, act: () => go(path) })),
+    { text: passwordVerb(session), act: () => show("password") },
     { text: "Sign out", act: onSignOut },
   ];
-  if (session.role === "admin") {
-    const notifications = { text: "Notifications", act: () => go("/notifications") };
-    items.splice(2, 0, notifications, { text: "Audit log", act: () => go("/audit") });
-  }
-  if (project === undefined) {
-    const projects = { text: "Projects", act: () => go("/projects") };
-    items.splice(2, 0, projects, { text: "Users and tokens", act: () => go("/access") });
-  }
   const onPassword = () => {
     say("Your password is changed");
+    onSessionChange();
     close();
   };
   const menu = html`<${Menu} label="Settings" picture="person" items=${items} />`;
@@ -77,8 +73,8 @@ export function Frame({ live, session, place, go, onSignOut, say, children }: Fr
         )}
       </nav>
     </div>
-    ${shown === "jump" && html`<${Jump} live=${live} mayChange=${mayChange} pages=${links} go=${go} onClose=${close} />`}
-    ${shown === "password" && html`<${ChangePassword} user=${user} onDone=${onPassword} onClose=${close} />`}
+    ${shown === "jump" && html`<${Jump} live=${live} mayChange=${mayChange} pages=${[...links, ...settingsPages(session)]} go=${go} onClose=${close} />`}
+    ${shown === "password" && html`<${ChangePassword} session=${session} onDone=${onPassword} onClose=${close} />`}
     ${shown === "help" && html`<${ShortcutHelp} onClose=${close} />`}`;
 }
 

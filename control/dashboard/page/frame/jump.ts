@@ -2,7 +2,7 @@ import { useId, useState } from "preact/hooks";
 import type { Live } from "../../../api/resources/cluster-resources.ts";
 import { useModal } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
-import { navigation, volumePath } from "./places.ts";
+import { navigation, type PageLink, volumePath } from "./places.ts";
 
 /** A search dialog that jumps to a page, a volume, a claim, a guest's disk or a brick. */
 
@@ -18,7 +18,7 @@ export function targetsFor(
   wanted: string,
   live: Live,
   mayChange: boolean,
-  pages = navigation,
+  pages: readonly PageLink[] = navigation,
 ): Target[] {
   const words = wanted.toLowerCase().split(/\s+/);
   const all: Target[] = [
@@ -54,7 +54,7 @@ export function targetsFor(
 interface JumpProps {
   readonly live: Live;
   readonly mayChange: boolean;
-  readonly pages: typeof navigation;
+  readonly pages: readonly PageLink[];
   readonly go: (path: string) => void;
   readonly onClose: () => void;
 }

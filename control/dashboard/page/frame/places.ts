@@ -26,7 +26,7 @@ export function placeOf(path: string): Place {
   const [first = "", second, third, ...rest] = path.split("/").filter((part) => part !== "");
   if (rest.length > 0) return { at: "unknown" };
   if (first === "volumes" && second !== undefined) {
-    const volume = decodeURIComponent(second);
+    const volume = decoded(second);
     if (third === undefined) return { at: "volume", volume };
     return third === "attach" ? { at: "attach", volume } : { at: "unknown" };
   }
@@ -49,6 +49,15 @@ export function placeOf(path: string): Place {
   return found === undefined ? { at: "unknown" } : { at: found };
 }
 
+function decoded(part: string): string {
+  try {
+    return decodeURIComponent(part);
+  } catch {
+    // A typed address may have a "%" that encodes nothing.
+    return part;
+  }
+}
+
 /** Whether the user has the page. Those of the whole cluster are closed to a project's users. */
 export function isOpenTo({ project }: Pick<Session, "project">, at: Place["at"]): boolean {
   return (
@@ -59,9 +68,22 @@ export function isOpenTo({ project }: Pick<Session, "project">, at: Place["at"])
 
 export const volumePath = (name: string) => `/volumes/${encodeURIComponent(name)}`;
 
-export interface NavigationItem {
+export interface PageLink {
   readonly path: string;
   readonly text: string;
+}
+
+/** The user's pages that are not in the main navigation. */
+export function settingsPages({ role, project }: Session): PageLink[] {
+  return [
+    project === undefined && { path: "/projects", text: "Projects" },
+    project === undefined && { path: "/access", text: "Users and tokens" },
+    role === "admin" && { path: "/notifications", text: "Notifications" },
+    role === "admin" && { path: "/audit", text: "Audit log" },
+  ].filter((page) => page !== false);
+}
+
+export interface NavigationItem extends PageLink {
   readonly picture: IconName;
   /** The keyboard shortcut is "g" followed by this key. */
   readonly key: string;

@@ -16,7 +16,7 @@ export function ProjectChoice({ projects, chosen, choose }: ProjectChoiceProps) 
   const id = useId();
   if (!projects?.ok || projects.value.length === 0 || session.project !== undefined) return null;
   return html`<div><label for=${id}>Project</label>
-    <select id=${id} class="field" onChange=${(event: Event) => choose(typed(event) || undefined)}>
+    <select id=${id} name="project" class="field" onChange=${(event: Event) => choose(typed(event) || undefined)}>
       <option value="">None</option>
       ${projects.value.map(({ name }) => html`<option selected=${name === chosen}>${name}</option>`)}
     </select></div>`;

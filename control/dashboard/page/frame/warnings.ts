@@ -2,7 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import { onLosses, onWarning } from "../cluster/api.ts";
 import { Dialog } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
-import { lossesNotice, notice } from "../parts/notice.ts";
+import { lossesNotice, notice, withCode } from "../parts/notice.ts";
 import { sentence } from "../text/words.ts";
 
 interface Question {
@@ -39,7 +39,7 @@ export function Warnings() {
   if (texts.length === 0) return null;
   return html`<div class="warnings" aria-live="assertive">${notice(
     "warning",
-    html`${texts.map((text) => html`<p>${sentence(text)}</p>`)}
+    html`${texts.map((text) => html`<p>${withCode(sentence(text))}</p>`)}
       <button class="button small" onClick=${() => setTexts([])}>Dismiss</button>`,
   )}</div>`;
 }

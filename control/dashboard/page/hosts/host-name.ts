@@ -16,3 +16,10 @@ export function hasOnlyGrants({ chapUser, volumes }: Host): boolean {
 export function hostTitle({ name, chapUser, alias }: Pick<Host, "name" | "chapUser" | "alias">) {
   return chapUser !== undefined && chapUser !== name ? chapUser : (alias ?? name);
 }
+
+/** The name in a list to choose from. Hosts of different projects may have the same title. */
+export function choiceTitle(host: Host, all: readonly Host[]): string {
+  const title = hostTitle(host);
+  const isShared = all.some((other) => other !== host && hostTitle(other) === title);
+  return isShared ? `${title} (${host.name})` : title;
+}

@@ -1,6 +1,5 @@
 import { useId } from "preact/hooks";
-import type { AdminReply } from "../../../api/api.ts";
-import { api } from "../cluster/api.ts";
+import { type Change, change } from "../cluster/api.ts";
 import { type HostSystem, hostSystems, type NewHost } from "../frame/page-context.ts";
 import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
@@ -25,7 +24,7 @@ const nameHints: Readonly<Record<HostSystem, string>> = {
 };
 
 /** Only Linux supports a stronger CHAP hash than MD5. */
-const knowsOnlyMd5 = (system: HostSystem) => system !== "Linux";
+export const knowsOnlyMd5 = (system: HostSystem) => system !== "Linux";
 
 /** The new host's iSCSI name and credentials, for a request that adds it. */
 export function hostFields({ name, user, system }: HostInput) {
@@ -43,35 +42,35 @@ export function addedHost(input: HostInput, secret: string): NewHost {
   return { name, user: chap.user ?? name, secret, system: input.system };
 }
 
-/** Adds the host, and returns the CHAP secret that the cluster has generated for it. */
-export async function addHost(input: HostInput, replace: boolean): Promise<AdminReply<NewHost>> {
-  const { project } = input;
-  const answer = await api("POST /v1/hosts", { ...hostFields(input), replace, project });
-  return answer.ok ? { ok: true, value: addedHost(input, answer.value.secret!) } : answer;
+/** The call that adds the host. Its reply has the CHAP secret that the cluster has generated. */
+export function hostAddition(input: HostInput, replace: boolean): Change {
+  return change("POST /v1/hosts", { ...hostFields(input), replace, project: input.project });
 }
 
-function md5Text(system: HostSystem): string {
+export function md5Text(system: HostSystem): string {
   const who = system === "Other" ? "Many systems support" : `${system} supports`;
   return `${who} only MD5 for CHAP, so END accepts it from this host. Use a separate network.`;
 }
 
 interface HostFieldsProps {
   readonly input: HostInput;
+  /** The field of the call that takes the iSCSI name. */
+  readonly nameField: string;
   readonly onInput: (input: HostInput) => void;
 }
 
-export function HostFields({ input, onInput }: HostFieldsProps) {
+export function HostFields({ input, nameField, onInput }: HostFieldsProps) {
   const id = useId();
   return html`<div class="stack">
     <fieldset><legend>Its system</legend>${systemChoice(input.system, (system) => onInput({ ...input, system }))}</fieldset>
     <div class="two">
       <div><label for=${`${id}-user`}>Its name</label>
-        <input id=${`${id}-user`} class="field" autocomplete="off" spellcheck=${false} required
+        <input id=${`${id}-user`} name="user" class="field" autocomplete="off" spellcheck=${false} required
           placeholder="web1" pattern="[!-~]+" title="No spaces" value=${input.user}
           onInput=${(event: Event) => onInput({ ...input, user: typed(event) })} />
         <p class="hint">You will see this name here.</p></div>
       <div><label for=${`${id}-name`}>Its iSCSI name</label>
-        <input id=${`${id}-name`} class="field" autocomplete="off" spellcheck=${false} required
+        <input id=${`${id}-name`} name=${nameField} class="field" autocomplete="off" spellcheck=${false} required
           placeholder="iqn.1993-08.org.debian:01:4f2a" value=${input.name}
           onInput=${(event: Event) => onInput({ ...input, name: typed(event) })} />
         <p class="hint">${nameHints[input.system]}</p></div>

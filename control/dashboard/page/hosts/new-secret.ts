@@ -1,23 +1,28 @@
 import { useState } from "preact/hooks";
 import type { Host } from "../../../api/resources/cluster-resources.ts";
-import type { NewHost } from "../frame/page-context.ts";
+import type { HostSystem, NewHost } from "../frame/page-context.ts";
 import { Confirm, Dialog } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
+import { notice } from "../parts/notice.ts";
 import { hostTitle } from "./host-name.ts";
-import { addHost } from "./new-host.ts";
+import { addedHost, hostAddition, knowsOnlyMd5, md5Text, systemChoice } from "./new-host.ts";
 import { secretShown } from "./secret-shown.ts";
 
 /** Replaces the CHAP secret of a host. */
 export function NewSecret({ host, onClose }: { host: Host; onClose: () => void }) {
   const [made, setMade] = useState<NewHost | null>(null);
   const { name, chapUser = "", weakest, project } = host;
-  const system = weakest === "md5" ? "Other" : "Linux";
+  const [system, setSystem] = useState<HostSystem>(weakest === "md5" ? "Other" : "Linux");
+  const input = { name, user: chapUser, system, project };
+  const onDone = ({ secret }: { secret: string }) => setMade(addedHost(input, secret));
   const title = `New secret for ${hostTitle(host)}`;
   if (made !== null) {
     return html`<${Dialog} title=${title} onClose=${onClose}>${secretShown(made, onClose)}<//>`;
   }
   return html`<${Confirm} title=${title} verb="Create secret" isDanger=${false}
-    act=${() => addHost({ name, user: chapUser, system, project }, true)} onDone=${setMade} onClose=${onClose}>
+    act=${hostAddition(input, true)} onDone=${onDone} onClose=${onClose}>
     <p>The old secret stops working at once. Existing sessions continue; the next login needs the new secret.</p>
+    <fieldset><legend>Its system</legend>${systemChoice(system, setSystem)}</fieldset>
+    ${knowsOnlyMd5(system) && notice("plain", md5Text(system))}
   <//>`;
 }

@@ -6,7 +6,7 @@ import { CodeBlock } from "../parts/code-block.ts";
 import { useChange } from "../parts/dialog.ts";
 import { logo } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
-import { refusalNotice } from "../parts/notice.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 import { brickWork } from "./brick-work.ts";
 
 /**
@@ -29,8 +29,7 @@ export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
   };
   useEffect(() => {
     if (linkUser === null) return;
-    const unknown = crypto.getRandomValues(new Uint32Array(8)).join("-");
-    const reply = api("POST /v1/session/first", { code, name: linkUser, password: unknown });
+    const reply = api("POST /v1/session/first", { code, name: linkUser, password: null });
     // If the link was used, this browser may have a session from that time.
     void carryOut(reply).then(() => {
       setCode("");
@@ -51,10 +50,10 @@ export function LoginPage({ onSignedIn }: { onSignedIn: () => void }) {
       <p class="brand">${logo()}<span><b>END</b><small>${location.hostname}</small></span></p>
       <h1>${isFirst ? "Choose a password" : "Sign in"}</h1>
       <div><label for=${`${id}-name`}>Name</label>
-        <input id=${`${id}-name`} class="field" autocomplete="username" spellcheck=${false} required
+        <input id=${`${id}-name`} name="name" class="field" autocomplete="username" spellcheck=${false} required
           value=${name} onInput=${(event: Event) => setName(typed(event))} /></div>
       <div><label for=${`${id}-password`}>Password</label>
-        <input id=${`${id}-password`} class="field" type="password" required
+        <input id=${`${id}-password`} name="password" class="field" type="password" required
           autocomplete=${isFirst ? "new-password" : "current-password"}
           value=${password} onInput=${(event: Event) => setPassword(typed(event))} /></div>
       ${refusalNotice(refusal)}

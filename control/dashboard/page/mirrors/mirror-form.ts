@@ -4,8 +4,16 @@ import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
+import { NumberField, plainNumber, ratesIn } from "../parts/number-field.ts";
 
-type NumberField = "everySeconds" | "timeoutSeconds" | "rpoSeconds" | "bytesPerSecondMax";
+type NumberSetting = "everySeconds" | "timeoutSeconds" | "rpoSeconds" | "bytesPerSecondMax";
+
+/** An empty field is sent as 0 where that has a meaning. Otherwise it is not sent. */
+const zeroTexts: Partial<Record<NumberSetting, string>> = {
+  bytesPerSecondMax: "No limit",
+  rpoSeconds: "By the mode",
+};
+const zeroOrNothing = (field: NumberSetting) => (field in zeroTexts ? 0 : undefined);
 
 const modeHints: Record<MirrorOptions["mode"], string> = {
   async: "Writes do not wait. A failover loses those since the last resync.",
@@ -45,14 +53,20 @@ export function MirrorForm(props: { mirror?: Mirror; sites: string[]; onClose: (
   const select = (label: string, values: string[], value: string, set: (text: string) => void) =>
     html`<label>${label}<select class="field" onChange=${(event: Event) => set(typed(event))}>
       ${values.map((text) => html`<option selected=${text === value}>${text}</option>`)}</select></label>`;
-  const number = (label: string, field: NumberField, unit = 1) =>
-    html`<label key=${settings.mode + field}>${label}<input class="field" type="number" min="0" step="any" placeholder="Default"
-      defaultValue=${(settings[field] ?? 0) / unit || ""}
-      onInput=${(event: Event) => change({ [field]: Math.round(unit * Number(typed(event))) })} /></label>`;
+  const number = (label: string, field: NumberSetting, option: string, measure = plainNumber) =>
+    html`<${NumberField} key=${settings.mode + field} label=${label} name=${field} option=${option}
+      measure=${measure} initial=${settings[field] || undefined} placeholder=${emptyText(field)}
+      onValue=${(value: number | null) => change({ [field]: value ?? zeroOrNothing(field) })} />`;
+  const emptyText = (field: NumberSetting) =>
+    zeroTexts[field] ?? (mirror ? "As before" : "Default");
   const setMode = (mode: string) => {
     // The other settings belong to the old mode.
-    const { bytesPerSecondMax, rpoSeconds } = changes;
-    setChanges({ mode: mode as MirrorOptions["mode"], bytesPerSecondMax, rpoSeconds });
+    const { everySeconds: _every, timeoutSeconds: _timeout, strict: _strict, ...lasting } = changes;
+    setChanges({ ...lasting, mode: mode as MirrorOptions["mode"] });
+  };
+  const onStrict = () => {
+    const { timeoutSeconds: _timeout, ...lasting } = changes;
+    setChanges({ ...lasting, strict: !settings.strict });
   };
   return html`<${Confirm} title=${mirror ? `Change ${name}` : "Create a mirror"} verb="Save" isDanger=${false}
     act=${act} onDone=${onClose} onClose=${onClose}>
@@ -64,13 +78,13 @@ export function MirrorForm(props: { mirror?: Mirror; sites: string[]; onClose: (
     <fieldset><legend>Volumes</legend><div class="checks few">${offered.map(checkbox)}</div></fieldset>
     <div>${select("Mode", Object.keys(modeHints), settings.mode, setMode)}
       <p class="hint">${modeHints[settings.mode]}</p></div>
-    <div class="counts">${number("Rate, MB/s", "bytesPerSecondMax", 1e6)}${number("RPO, s", "rpoSeconds")}
-      ${settings.mode === "async" && number("Every, s", "everySeconds")}
-      ${isSynchronous && !settings.strict && number("Timeout, s", "timeoutSeconds")}</div>
+    <div class="counts">${number("Rate, MB/s", "bytesPerSecondMax", "rate", ratesIn(1e6))}${number("RPO, s", "rpoSeconds", "rpo")}
+      ${settings.mode === "async" && number("Every, s", "everySeconds", "every")}
+      ${isSynchronous && !settings.strict && number("Timeout, s", "timeoutSeconds", "timeout")}</div>
     ${
       isSynchronous &&
       html`<label class="check"><input type="checkbox" checked=${settings.strict === true}
-        onChange=${() => change({ strict: !settings.strict, timeoutSeconds: undefined })} />
+        name="strict" onChange=${onStrict} />
         <span>Strict: stall hosts rather than answer them without the other site</span></label>`
     }
   <//>`;

@@ -49,14 +49,16 @@ export function MirrorQuestion(props: { mirror: Mirror; verb: MirrorVerb; onClos
   };
   return html`<${Confirm} title=${`${button} ${name}?`} verb=${button} mustType=${name} act=${act}
     onDone=${onDone} onClose=${onClose}><p>${text}</p>
+    ${verb === "failover" && html`<input type="hidden" name="force" data-label="Force a failover" />`}
     ${
       stopsHosts &&
-      html`<label class="check"><input type="checkbox" onChange=${() => setDisconnect(!disconnect)} />
+      html`<label class="check"><input type="checkbox" name="disconnect" onChange=${() => setDisconnect(!disconnect)} />
         <span>Even if hosts still use the volumes: they get errors</span></label>`
     }
     ${
       verb === "delete" &&
-      html`<label class="check"><input type="checkbox" onChange=${() => setAlone(!isAlone)} />
+      html`<label class="check"><input type="checkbox" name="force" data-label="At this site alone"
+        onChange=${() => setAlone(!isAlone)} />
         <span>At this site alone, because ${site} cannot be reached</span></label>`
     }
   <//>`;

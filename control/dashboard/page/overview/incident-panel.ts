@@ -20,7 +20,7 @@ export function incidentPanel({ problem, job, events }: Incident, now: Date, isO
   return html`<section class=${`panel incident ${isOver ? "over" : severity}`} aria-label=${sentence(what)}>
     ${
       job === null || isOver
-        ? html`<header><h2>${sentence(what)}</h2>
+        ? html`<header><h2>${withCode(sentence(what))}</h2>
             <span class="end">${isOver ? "Resolved" : begun}</span></header>`
         : repairProgress(job, now)
     }
@@ -50,10 +50,10 @@ function repairProgress(job: Job, now: Date) {
   const end = leftSeconds === undefined ? null : new Date(now.getTime() + leftSeconds * 1000);
   const hasBytes = doneBytes !== undefined && totalBytes !== undefined;
   return html`<header class="progress">
-    <h2>${hasBytes ? `${partText(doneBytes, totalBytes)} copied` : sentence(what)}</h2>
+    <h2>${hasBytes ? `${partText(doneBytes, totalBytes)} copied` : withCode(sentence(what))}</h2>
     ${bytesPerSecond !== undefined && html`<span>${megabytes(bytesPerSecond)} MB/s</span>`}
     ${end !== null && html`<span class="end">Done about ${clockText(end)}, in ${spanText(leftSeconds!)}</span>`}
-    ${waitsFor !== undefined && html`<span class="end">${sentence(waitsFor)}</span>`}
+    ${waitsFor !== undefined && html`<span class="end">${withCode(sentence(waitsFor))}</span>`}
     ${hasBytes && gauge(doneBytes, totalBytes)}
   </header>`;
 }
@@ -65,6 +65,6 @@ export function worthKnowing(problems: readonly Problem[]) {
   return html`<section class="panel"><header><h2>Worth knowing</h2></header>
     <ul class="feed">${notes.map(
       ({ what, advice }) =>
-        html`<li>${icon("info")}<span>${sentence(what)}</span><small>${withCode(sentence(advice))}</small></li>`,
+        html`<li>${icon("info")}<span>${withCode(sentence(what))}</span><small>${withCode(sentence(advice))}</small></li>`,
     )}</ul></section>`;
 }

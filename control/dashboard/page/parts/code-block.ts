@@ -32,6 +32,23 @@ export function CodeBlock({ text, label, secret }: CodeBlockProps) {
   </div>`;
 }
 
+/** Buttons that save a text as a file, or print it alone. */
+export function saveButtons(text: string, fileName: string) {
+  const download = () => {
+    const href = `data:text/plain;charset=utf-8,${encodeURIComponent(text)}`;
+    Object.assign(document.createElement("a"), { href, download: fileName }).click();
+  };
+  const printAlone = () => {
+    const sheet = Object.assign(document.createElement("pre"), { id: "sheet", textContent: text });
+    document.getElementById(sheet.id)?.remove();
+    document.body.append(sheet);
+    addEventListener("afterprint", () => sheet.remove(), { once: true });
+    print();
+  };
+  return html`<button type="button" class="button" onClick=${download}>Download</button>
+    <button type="button" class="button" onClick=${printAlone}>Print</button>`;
+}
+
 /** The clipboard API works only on secure pages. Elsewhere this selects and copies the text. */
 async function copy(text: string, shown: HTMLElement): Promise<boolean> {
   try {

@@ -2,7 +2,8 @@ import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hook
 import type { AdminFault, AdminReply } from "../../../api/api.ts";
 import type { Change } from "../cluster/api.ts";
 import { type Children, html, typed } from "./html.ts";
-import { lossesNotice, refusalNotice } from "./notice.ts";
+import { lossesNotice } from "./notice.ts";
+import { fieldWords, labelIn, refusalNotice } from "./refusal.ts";
 
 interface DialogProps {
   readonly title: string;
@@ -83,6 +84,24 @@ function useLosses(change: Change | undefined) {
   };
 }
 
+/** A refusal may advise a switch that the form lacks, such as `force`. It gets a checkbox then. */
+function useSwitches(refusal: AdminFault | null) {
+  const form = useRef<HTMLFormElement>(null);
+  const [offered, offer] = useState<Readonly<Record<string, boolean>>>({});
+  useLayoutEffect(() => {
+    const lacking = (refusal?.switches ?? []).filter((field) => !labelIn(form.current, field));
+    offer({ ...Object.fromEntries(lacking.map((field) => [field, false])), ...offered });
+  }, [refusal]);
+  const switchBoxes = Object.entries(offered).map(
+    ([
+      field,
+      isOn,
+    ]) => html`<label class="check"><input type="checkbox" name=${field} checked=${isOn}
+      onChange=${() => offer({ ...offered, [field]: !isOn })} /><span>${fieldWords(field)}</span></label>`,
+  );
+  return { form, switches: Object.keys(offered).filter((field) => offered[field]), switchBoxes };
+}
+
 interface ConfirmProps {
   readonly title: string;
   /** The label of the confirm button, such as "Delete". */
@@ -104,17 +123,18 @@ export function Confirm(props: ConfirmProps) {
   const { title, verb, mustType, isDanger = true, children, act, onDone, onClose } = props;
   const [text, setText] = useState("");
   const { isBusy, refusal, carryOut } = useChange();
-  const change = typeof act === "function" ? undefined : act;
+  const { form, switches, switchBoxes } = useSwitches(typeof act === "function" ? null : refusal);
+  const change = typeof act === "function" ? undefined : act.with(switches);
   const { shown, losses } = useLosses(change);
   const id = useId();
   const onSubmit = async (event: SubmitEvent) => {
     event.preventDefault();
-    const reply = typeof act === "function" ? act() : act.make(Array.isArray(losses));
+    const reply = typeof act === "function" ? act() : change!.make(Array.isArray(losses));
     const value = await carryOut(reply);
     if (value !== null) onDone(value);
   };
   return html`<${Dialog} title=${title} isBusy=${isBusy} onClose=${onClose}>
-    <form class="stack" onSubmit=${onSubmit}>
+    <form ref=${form} class="stack" onSubmit=${onSubmit}>
       ${children}
       ${lossesNotice(shown)}
       ${
@@ -126,6 +146,7 @@ export function Confirm(props: ConfirmProps) {
         </div>`
       }
       ${refusalNotice(refusal)}
+      ${switchBoxes}
       <div class="actions">
         <button type="button" class="button" disabled=${isBusy} onClick=${onClose}>Cancel</button>
         <button class=${`button ${isDanger ? "danger" : "main"}`}

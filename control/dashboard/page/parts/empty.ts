@@ -1,6 +1,6 @@
 import type { AdminReply } from "../../../api/api.ts";
 import { type Children, html } from "./html.ts";
-import { refusalNotice } from "./notice.ts";
+import { refusalNotice } from "./refusal.ts";
 
 /** The panel that replaces an empty list. */
 export function emptyPanel(title: string, text: Children, action?: Children) {

@@ -1,4 +1,3 @@
-import type { AdminFault } from "../../../api/api.ts";
 import { sentence } from "../text/words.ts";
 import { type Children, html } from "./html.ts";
 import { type IconName, icon } from "./icon.ts";
@@ -14,13 +13,6 @@ const icons: Readonly<Record<Tone, IconName>> = {
 
 export function notice(tone: Tone, children: Children) {
   return html`<div class=${`notice ${tone}`}>${icon(icons[tone])}<div>${children}</div></div>`;
-}
-
-/** Shows why an API call failed. Screen readers announce it at once. */
-export function refusalNotice(refusal: AdminFault | null) {
-  return html`<div role="alert">
-    ${refusal && notice("critical", withCode(sentence(refusal.message)))}
-  </div>`;
 }
 
 /** Lists what a change would delete or replace. */

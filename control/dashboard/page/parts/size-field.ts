@@ -1,6 +1,8 @@
 import { useId } from "preact/hooks";
+import { readSize } from "../../../input/read-size.ts";
 import { bytesOf, type SizeUnit } from "../text/size.ts";
 import { html, typed } from "./html.ts";
+import { faultParts, sizesIn, typedText } from "./number-field.ts";
 
 /** The content of a size field. */
 export interface SizeInput {
@@ -8,20 +10,19 @@ export interface SizeInput {
   readonly unit: SizeUnit;
 }
 
-const offered: readonly SizeUnit[] = ["GiB", "TiB"];
+const offered: readonly SizeUnit[] = ["MiB", "GiB", "TiB"];
 /** Typed sizes are rounded up to this step, because a volume's size is a multiple of 1 MiB. */
 const stepBytes = 1024 ** 2;
 
 export function sizeInput(bytes: number): SizeInput {
-  const unit = bytes % bytesOf("TiB") === 0 ? "TiB" : "GiB";
-  return { text: String(bytes / bytesOf(unit)), unit };
+  const unit = offered.findLast((unit) => bytes % bytesOf(unit) === 0) ?? "MiB";
+  return { text: typedText(bytes, sizesIn(bytesOf(unit))), unit };
 }
 
-/** Converts the field's content to bytes. Null if the text is not a positive number. */
+/** Converts the field's content to bytes. Null if the text is not a size. */
 export function sizeBytesOf({ text, unit }: SizeInput): number | null {
-  const value = Number(text.trim().replace(",", "."));
-  if (text.trim() === "" || !Number.isFinite(value) || value <= 0) return null;
-  return Math.ceil((value * bytesOf(unit)) / stepBytes) * stepBytes;
+  const { value } = readSize(text, bytesOf(unit));
+  return value === undefined ? null : Math.ceil(value / stepBytes) * stepBytes;
 }
 
 interface SizeFieldProps {
@@ -32,18 +33,22 @@ interface SizeFieldProps {
 
 export function SizeField({ input, onInput, hint }: SizeFieldProps) {
   const id = useId();
+  const { attributes, line } = faultParts(
+    input.text,
+    readSize(input.text, bytesOf(input.unit)).fault,
+  );
+  // A unit in the text counts, so the list must not show another one.
+  const hasUnit = /[a-z]/i.test(input.text);
   return html`<div>
     <label for=${id}>Size</label>
     <div class="joined">
-      <input id=${id} class="field" inputmode="decimal" autocomplete="off" required
-        pattern="[0-9]+([.,][0-9]+)?" title="A number, such as 1.5"
-        aria-invalid=${input.text !== "" && sizeBytesOf(input) === null} value=${input.text}
+      <input id=${id} name="sizeBytes" class="field" required value=${input.text} ...${attributes}
         onInput=${(event: Event) => onInput({ ...input, text: typed(event) })} />
-      <select class="field" aria-label="Unit"
+      <select class="field" aria-label="Unit" disabled=${hasUnit}
         onChange=${(event: Event) => onInput({ ...input, unit: typed(event) as SizeUnit })}>
-        ${offered.map((unit) => html`<option selected=${unit === input.unit}>${unit}</option>`)}
+        ${hasUnit ? html`<option>–</option>` : offered.map((unit) => html`<option key=${unit} selected=${unit === input.unit}>${unit}</option>`)}
       </select>
     </div>
-    ${hint !== undefined && html`<p class="hint">${hint}</p>`}
+    ${line || (hint !== undefined && html`<p class="hint">${hint}</p>`)}
   </div>`;
 }

@@ -4,10 +4,11 @@ import { sharePercentDefault } from "../../../state/limits/default-share.ts";
 import { api } from "../cluster/api.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
+import { multiples, NumberField, plainNumber, ratesIn, sizesIn } from "../parts/number-field.ts";
 import { bytesOf, sizeText } from "../text/size.ts";
 
-const inGiB = { unit: bytesOf("GiB"), label: ", in GiB", text: sizeText };
-const counted = { unit: 1, label: "", text: String };
+const inGiB = { measure: sizesIn(bytesOf("GiB")), label: ", in GiB", text: sizeText };
+const counted = { measure: plainNumber, label: "", text: String };
 
 /** Each row is a column of the list, and a field of the form. */
 export const quotas = [
@@ -17,7 +18,7 @@ export const quotas = [
   { head: "Snapshots", used: "snapshots", most: "snapshotsMax", ...counted },
 ] as const;
 
-const inMiB = { unit: bytesOf("MiB"), label: ", in MiB/s" };
+const inMiB = { measure: ratesIn(bytesOf("MiB")), label: ", in MiB/s" };
 
 /** The fields of the second form. All but the credit are whole numbers. */
 const shares = [
@@ -25,8 +26,18 @@ const shares = [
   { head: "Bandwidth", most: "bytesPerSecondMax", ...inMiB },
   { head: "Quota earned by each byte of its bricks", most: "credit", ...counted },
   { head: "Bandwidth earned by each TiB", most: "bytesPerSecondPerTiB", ...inMiB },
-  { head: "Share of the cluster's tables", most: "sharePercent", unit: 1, label: ", in %" },
-  { head: "May lock snapshots", most: "lockSecondsMax", unit: 86_400, label: ", for days" },
+  {
+    head: "Share of the cluster's tables",
+    most: "sharePercent",
+    measure: plainNumber,
+    label: ", in %",
+  },
+  {
+    head: "May lock snapshots",
+    most: "lockSecondsMax",
+    measure: multiples(86_400),
+    label: ", for days",
+  },
 ] as const;
 
 interface ProjectFormProps {
@@ -43,18 +54,12 @@ export function ProjectForm({ project, isShares, onClose }: ProjectFormProps) {
   const id = useId();
   const act = () =>
     api(project ? "POST /v1/projects/{name}/set" : "POST /v1/projects", { name, ...edited });
-  const fields = (isShares ? shares : quotas).map(({ head, most, unit, label }) => {
-    const absent = most === "sharePercent" ? sharePercentDefault : "None";
-    const round = most === "credit" ? Number : Math.round;
-    const onInput = (event: Event) =>
-      setEdited({
-        ...edited,
-        [most]: typed(event) === "" ? null : round(+typed(event) * unit),
-      });
-    return html`<div><label for=${id + most}>${head}${label}</label>
-      <input id=${id + most} class="field" type="number" min="0" step="any" placeholder=${absent}
-        defaultValue=${project?.[most] === undefined ? "" : project[most] / unit} onInput=${onInput} /></div>`;
-  });
+  const fields = (isShares ? shares : quotas).map(
+    ({ head, most, measure, label }) =>
+      html`<${NumberField} label=${head + label} name=${most} measure=${measure} initial=${project?.[most]}
+        placeholder=${most === "sharePercent" ? sharePercentDefault : "None"}
+        onValue=${(value: number | null) => setEdited({ ...edited, [most]: value })} />`,
+  );
   const onBricks = (event: Event) => {
     const numbers = typed(event)
       .split(/[\s,]+/)
@@ -63,7 +68,7 @@ export function ProjectForm({ project, isShares, onClose }: ProjectFormProps) {
     setEdited({ ...edited, bricks: numbers.length === 0 ? null : numbers });
   };
   const bricks = html`<div><label for=${`${id}bricks`}>Contributed bricks, as in 3, 4</label>
-    <input id=${`${id}bricks`} class="field" pattern="[0-9, ]*" placeholder="None"
+    <input id=${`${id}bricks`} name="bricks" data-label="Contributed bricks" class="field" pattern="[0-9, ]*" placeholder="None"
       defaultValue=${project?.bricks?.join(", ")} onInput=${onBricks} /></div>`;
   return html`<${Confirm} title=${project ? `${isShares ? "Limits and shares" : "Quotas"} of ${name}` : "Create a project"} isDanger=${false}
     verb=${project ? "Save" : "Create"} act=${act} onDone=${onClose} onClose=${onClose}>

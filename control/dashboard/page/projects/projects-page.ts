@@ -42,14 +42,14 @@ export function ProjectsPanel() {
       { text: "Change limits and shares", act: () => ask({ verb: "shares", project }) },
       { text: "Delete", isDanger: true, act: () => ask({ verb: "delete", project }) },
     ];
-    const cells = quotas.map(({ used, most, text }) => {
+    const cells = quotas.map(({ head, used, most, text }) => {
       const [has, quota] = [project[used], project[used === "usedBytes" ? "quotaBytes" : most]];
-      return html`<td>${text(has)}${quota !== undefined && html` of ${text(quota)}${gauge(has, quota)}`}</td>`;
+      return html`<td data-head=${head}>${text(has)}${quota !== undefined && html` of ${text(quota)}${gauge(has, quota)}`}</td>`;
     });
     const { iopsMax: iops, bandwidthBytesPerSecond: bytesPerSecond, bricks } = project;
     return html`<tr key=${project.name}><th scope="row">${project.name}${problemMark(project)}</th>${cells}
-      <td>${limitWords({ iops, bytesPerSecond }) || "None"}</td>
-      <td>${bricks === undefined ? "None" : sizeText(project.contributedBytes)}</td>
+      <td data-head="Limits">${limitWords({ iops, bytesPerSecond }) || "None"}</td>
+      <td data-head="Contributed">${bricks === undefined ? "None" : sizeText(project.contributedBytes)}</td>
       <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${project.name}`} items=${items} />`}</td></tr>`;
   };
   const name = asked?.project?.name ?? "";
@@ -60,7 +60,7 @@ export function ProjectsPanel() {
     ${whenLoaded(projects, (list) =>
       list.length === 0
         ? html`<p class="soft pad">There are no projects yet.</p>`
-        : html`<table class="table access"><thead><tr><th scope="col">Project</th>
+        : html`<table class="table access cards"><thead><tr><th scope="col">Project</th>
             ${quotas.map(({ head }) => html`<th scope="col">${head}</th>`)}
             <th scope="col">Limits</th><th scope="col">Contributed</th><td></td></tr></thead>
             <tbody>${list.map(row)}</tbody></table>`,

@@ -46,7 +46,7 @@ export function AddReceiver(props: { onDone: (text: string) => void; onClose: ()
     more: object,
   ) => html`<div key=${name}>
     <label for=${`${id}-${name}`}>${label}</label>
-    <${element} id=${`${id}-${name}`} class="field" autocomplete="off" spellcheck=${false} value=${form[name]}
+    <${element} id=${`${id}-${name}`} name=${name} class="field" autocomplete="off" spellcheck=${false} value=${form[name]}
       ...${more} onInput=${(event: Event) => setForm({ ...form, [name]: typed(event) })} /></div>`;
   const field = (name: keyof Form, label: string, more = {}) => control("input", name, label, more);
   const choice = (name: keyof Form, label: string, texts: Readonly<Record<string, string>>) => {

@@ -9,7 +9,7 @@ import { whenLoaded } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
-import { tag } from "../parts/notice.ts";
+import { tag, withCode } from "../parts/notice.ts";
 import { problemMark } from "../parts/problems.ts";
 import { sentence } from "../text/words.ts";
 import { AddReceiver, kindTexts } from "./add-receiver.ts";
@@ -36,7 +36,7 @@ export function ReceiversPage() {
     ];
     return html`<tr key=${name}><th scope="row">${name}</th>
       <td>${kindTexts[kind]}${mail && ` to ${mail.to.join(", ")}`}</td>
-      <td>${fault ? [tag("warning", "Failing"), " ", sentence(fault)] : (problemMark(receiver) ?? "No failures")}</td>
+      <td>${fault ? [tag("warning", "Failing"), " ", withCode(sentence(fault))] : (problemMark(receiver) ?? "No failures")}</td>
       <td><${Menu} isSmall label=${`More for ${name}`} items=${items} /></td></tr>`;
   };
   const question = ({ verb, name }: { verb: "test" | "remove"; name: string }) =>

@@ -6,6 +6,7 @@ import { volumePath } from "../frame/places.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
+import { isoText } from "../text/date-time.ts";
 import { counted, listed } from "../text/words.ts";
 import { choiceOf, type RecoveryPoint, recoveryPointText } from "./recovery-points.ts";
 
@@ -39,7 +40,7 @@ export function RollBack({ volume, recoveryPoint, onClose }: PastQuestionProps) 
     ${
       hosts > 0 &&
       html`${notice("warning", html`<b>${counted(hosts, "host")} ${hosts === 1 ? "uses" : "use"} it now.</b> Unmount it there first.`)}
-        <label class="check"><input type="checkbox" checked=${isForced} onChange=${() => setForced(!isForced)} />
+        <label class="check"><input type="checkbox" name="force" checked=${isForced} onChange=${() => setForced(!isForced)} />
           <span>Roll back anyway<small>Hosts may then write old data from their memory.</small></span></label>`
     }
     <p class="soft">END takes a snapshot first, so you can undo this.</p>
@@ -75,7 +76,7 @@ export function CloneVolume({ volume, recoveryPoint, onClose }: CloneProps) {
     <p>A new volume, as ${volume.name} ${when}. It is ready
       at once, and takes space only as it is changed.</p>
     <div><label for=${id}>Name</label>
-      <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${name}
+      <input id=${id} name="as" class="field" autocomplete="off" spellcheck=${false} required value=${name}
         onInput=${(event: Event) => setName(typed(event))} /></div>
   <//>`;
 }
@@ -85,7 +86,7 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
   const { name } = recoveryPoint.snapshot!;
   const [until, setUntil] = useState("");
   const id = useId();
-  const tomorrow = new Date(now.getTime() + 24 * 3_600_000).toISOString().slice(0, 10);
+  const tomorrow = isoText(new Date(now.getTime() + 24 * 3_600_000)).slice(0, 10);
   const act = () => {
     // The lock lasts until the end of that day, in the browser's time zone.
     const end = new Date(`${until}T23:59:59`).toISOString();
@@ -100,7 +101,7 @@ export function LockSnapshot({ volume, recoveryPoint, onClose }: PastQuestionPro
     <p>Until then nobody can delete the snapshot, not even you. A lock can be extended,
       but never shortened.</p>
     <div><label for=${id}>Locked until</label>
-      <input id=${id} class="field" type="date" required min=${tomorrow} value=${until}
+      <input id=${id} name="until" class="field" type="date" required min=${tomorrow} value=${until}
         onInput=${(event: Event) => setUntil(typed(event))} /></div>
   <//>`;
 }

@@ -3,6 +3,7 @@ import { api } from "../cluster/api.ts";
 import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
+import { isoText } from "../text/date-time.ts";
 
 interface TakeSnapshotProps {
   readonly volume: string;
@@ -11,9 +12,7 @@ interface TakeSnapshotProps {
 
 export function TakeSnapshot({ volume, onClose }: TakeSnapshotProps) {
   const { now, say } = usePage();
-  const [name, setName] = useState(
-    () => `${now.toISOString().slice(0, 16).replace("T", "-").replace(":", "")}`,
-  );
+  const [name, setName] = useState(() => isoText(now).replace(" ", "-").replaceAll(":", ""));
   const id = useId();
   const onDone = () => {
     say(`Snapshot ${name} is taken`);

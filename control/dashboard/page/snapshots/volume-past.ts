@@ -5,8 +5,8 @@ import { usePage } from "../frame/page-context.ts";
 import { loadingRows } from "../parts/empty.ts";
 import { type Children, html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
-import { refusalNotice } from "../parts/notice.ts";
 import { problemMark } from "../parts/problems.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 import { ChangeRules } from "./change-rules.ts";
 import { keepText, pastText } from "./keep-rules.ts";
 import {

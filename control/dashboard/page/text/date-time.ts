@@ -8,6 +8,9 @@ const clock = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-dig
 const clockToSeconds = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const weekday = new Intl.DateTimeFormat("en-GB", { weekday: "short" });
 const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+const dayOfYear = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium" });
+// Sweden writes dates as ISO 8601 does.
+const iso = new Intl.DateTimeFormat("sv-SE", { dateStyle: "short", timeStyle: "medium" });
 const wholeDay = new Intl.DateTimeFormat("en-GB", { dateStyle: "full" });
 
 export function clockText(at: Date): string {
@@ -18,18 +21,24 @@ export function secondText(at: Date): string {
   return clockToSeconds.format(at);
 }
 
+/** Formats a time as "2026-12-24 17:20:05". */
+export function isoText(at: Date): string {
+  return iso.format(at);
+}
+
 /** Counts the calendar days from `at` to `now`, in the browser's time zone. */
 function daysBetween(at: Date, now: Date): number {
   const midnight = (date: Date) => new Date(date).setHours(0, 0, 0, 0);
   return Math.round((midnight(now) - midnight(at)) / dayMs);
 }
 
-/** Formats a day as "Today", "Yesterday", "Tue" or "18 Dec". */
+/** Formats a day as "Today", "Yesterday", "Tue", "18 Dec" or "5 Jan 2028". */
 export function dayText(at: Date, now: Date): string {
   const days = daysBetween(at, now);
   if (days === 0) return "Today";
   if (days === 1) return "Yesterday";
-  return days > 1 && days < 7 ? weekday.format(at) : day.format(at);
+  if (days > 1 && days < 7) return weekday.format(at);
+  return (at.getFullYear() === now.getFullYear() ? day : dayOfYear).format(at);
 }
 
 export function wholeDayText(at: Date, now: Date): string {

@@ -19,8 +19,8 @@ function digits(value: number): string {
 }
 
 function unitOf(bytes: number): SizeUnit {
-  // 1000 GiB are shown as 1 TiB, so that no number has four digits.
-  const at = units.findLastIndex((unit) => bytes >= 999.5 * (bytesOf(unit) / 1024));
+  // 1023.9 GiB would be rounded to 1024 GiB.
+  const at = units.findLastIndex((unit) => bytes >= 1023.5 * (bytesOf(unit) / 1024));
   return units[Math.max(0, at)]!;
 }
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { dateTimeText, dayText, spanText } from "./date-time.ts";
+import { dateTimeText, dayText, isoText, spanText } from "./date-time.ts";
 import { megabytes, milliseconds, partText, sizeText } from "./size.ts";
 import { counted, firstOf, listed, sentence } from "./words.ts";
 
@@ -12,7 +12,8 @@ test("a size is rounded to two or three digits, with a binary unit", () => {
   assert.equal(sizeText(1), "1 B");
   assert.equal(sizeText(901.2 * gib), "901 GiB");
   assert.equal(sizeText(999.4 * gib), "999 GiB");
-  assert.equal(sizeText(999.6 * gib), "1 TiB");
+  assert.equal(sizeText(1000 * gib), "1000 GiB");
+  assert.equal(sizeText(1023.6 * gib), "1 TiB");
   assert.equal(sizeText(7.64 * tib), "7.6 TiB");
   assert.equal(sizeText(9.97 * tib), "10 TiB");
   assert.equal(sizeText(5000 * 1024 * tib), "5000 PiB");
@@ -46,6 +47,8 @@ test("times in the last hour are relative, and older ones have a day and a time"
   assert.equal(text(22, 11, 48), "Tue, 11:48");
   assert.equal(text(2, 9, 0), "2 Dec, 09:00");
   assert.equal(dayText(new Date(2026, 11, 25), now), "25 Dec");
+  assert.equal(dayText(new Date(2027, 11, 24), now), "24 Dec 2027");
+  assert.equal(isoText(now), "2026-12-24 10:47:00");
 });
 
 test("a duration is rounded to seconds, minutes, hours or days", () => {

@@ -1,9 +1,9 @@
 import { useState } from "preact/hooks";
-import { api } from "../cluster/api.ts";
+import { change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
-import { hasOnlyGrants, hostTitle, sortedHosts } from "../hosts/host-name.ts";
+import { choiceTitle, hasOnlyGrants, hostTitle, sortedHosts } from "../hosts/host-name.ts";
 import { addedHost, emptyHost, HostFields, hostFields } from "../hosts/new-host.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -27,8 +27,13 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   const isForeign = owner !== undefined && owner !== live.volumes[volume]?.project;
   const hostProject = trusted === owner ? owner : undefined;
   const { name: to, chap } = isNew ? hostFields(input) : { name: chosen, chap: undefined };
-  const act = () =>
-    api("POST /v1/volumes/{name}/allow", { name: volume, to, chap, hostProject, ...terms });
+  const act = change("POST /v1/volumes/{name}/allow", {
+    name: volume,
+    to,
+    chap,
+    hostProject,
+    ...terms,
+  });
   const onDone = ({ secret }: { secret?: string }) => {
     const made = isNew ? addedHost(input, secret!) : null;
     const title = made?.user ?? hostTitle(known.find((host) => host.name === to)!);
@@ -47,15 +52,16 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
         <select id="allow-host" class="field"
           onChange=${(event: Event) => choose(typed(event))}>
           <option value="">A new host</option>
-          ${sortedHosts(known).map((host) => html`<option value=${host.name}>${hostTitle(host)}</option>`)}
+          ${sortedHosts(known).map((host) => html`<option value=${host.name}>${choiceTitle(host, known)}</option>`)}
         </select></div>`
     }
-    ${isNew && html`<${HostFields} input=${input} onInput=${setInput} />`}
+    ${isNew && html`<${HostFields} input=${input} nameField="to" onInput=${setInput} />`}
     ${term("exclusive", "Exclusive: no other host may use the volume")}
     ${term("readOnly", "Read-only")}
     ${
       isForeign &&
-      html`<label class="check"><input type="checkbox" required checked=${trusted === owner}
+      html`<label class="check"><input type="checkbox" name="hostProject" required
+        data-label="This host is of a project" checked=${trusted === owner}
         onChange=${() => trust(trusted === owner ? undefined : owner)} />
         <span>This host is of project ${owner}: give that project the volume's data</span></label>`
     }

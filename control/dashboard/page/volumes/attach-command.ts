@@ -5,7 +5,7 @@ import { usePage } from "../frame/page-context.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { useChange } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
-import { refusalNotice } from "../parts/notice.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 import { spanText } from "../text/date-time.ts";
 
 type Made = ReplyOf<"POST /v1/volumes/{name}/attach-tokens">;

@@ -1,17 +1,17 @@
-import { useState } from "preact/hooks";
-import type { Volume } from "../../../api/resources/cluster-resources.ts";
+import { useId, useState } from "preact/hooks";
+import type { Host, Volume } from "../../../api/resources/cluster-resources.ts";
 import { useList } from "../cluster/list.ts";
 import { bestPortalOf } from "../cluster/portals.ts";
 import { type HostSystem, type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { useTitle } from "../frame/title.ts";
-import { hostTitle } from "../hosts/host-name.ts";
-import { systemChoice } from "../hosts/new-host.ts";
+import { choiceTitle } from "../hosts/host-name.ts";
+import { knowsOnlyMd5, systemChoice } from "../hosts/new-host.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { whenLoaded } from "../parts/empty.ts";
-import { html } from "../parts/html.ts";
+import { html, typed } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
-import { notice } from "../parts/notice.ts";
+import { notice, withCode } from "../parts/notice.ts";
 import { AttachCommand } from "./attach-command.ts";
 import { type Attachment, stepsFor } from "./attach-steps.ts";
 import { useVolume } from "./use-volume.ts";
@@ -22,23 +22,28 @@ interface AttachPageProps {
   readonly newHost?: NewHost | undefined;
 }
 
-const hiddenSecret = "ITS-SECRET";
+const [hiddenUser, hiddenSecret] = ["ITS-USER", "ITS-SECRET"];
 
 /** Shows the commands that attach a volume to a host, and whether the host has connected. */
-export function AttachPage({ name, newHost }: AttachPageProps) {
+export function AttachPage({ name, newHost: added }: AttachPageProps) {
   const { live } = usePage();
   const hosts = useList("GET /v1/hosts", {}, name);
   const found = useVolume(name);
-  const [system, setSystem] = useState<HostSystem>(newHost?.system ?? "Linux");
+  const [system, setSystem] = useState<HostSystem>(added?.system ?? "Linux");
+  const [chosen, choose] = useState(added?.name);
+  const id = useId();
   useTitle(`Attach ${name}`);
   if (found.volume === null) return found.instead;
   const { volume } = found;
   // The commands depend on the host's CHAP credentials, so wait for the hosts.
-  if (!hosts?.ok && newHost === undefined) return whenLoaded(hosts, () => null);
-  const known = hosts?.ok ? hosts.value : [];
-  const allowed = known.find((host) => volume.allowed.some((entry) => entry.host === host.name));
-  const hasOwnSecret = allowed?.volumes.some((grant) => grant.name === name && grant.ownSecret);
-  const user = hasOwnSecret ? allowed!.name : allowed?.chapUser;
+  if (!hosts?.ok && added === undefined) return whenLoaded(hosts, () => null);
+  const allowed = volume.allowed.map(({ host }) =>
+    loginOf(volume, host, hosts?.ok ? hosts.value : []),
+  );
+  const newHost = added?.name === chosen ? added : undefined;
+  const login = allowed.find(({ host }) => host === chosen) ?? (newHost ? undefined : allowed[0]);
+  // A volume that nobody may use yet will get a host with a secret.
+  const user = volume.access === "nobody" ? hiddenUser : login?.user;
   const proof = newHost ?? (user === undefined ? undefined : { user, secret: hiddenSecret });
   const brick = bestPortalOf(live);
   const attachment: Attachment = {
@@ -47,10 +52,17 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
     wwn: volume.wwn,
     portal: brick.portalAddress,
     proof,
-    host: newHost?.name ?? allowed?.name,
+    host: newHost?.name ?? login?.host,
   };
-  const title = newHost?.user ?? (allowed && hostTitle(allowed));
-  const steps = html`${secretNotice(volume, newHost, proof !== undefined)}
+  const title = newHost?.user ?? login?.title;
+  const lacksMd5 = newHost ? !knowsOnlyMd5(newHost.system) : login?.lacksMd5;
+  const hostChoice = html`<div><label for=${id}>Host</label>
+    <select id=${id} class="field" onChange=${(event: Event) => choose(typed(event))}>
+      ${allowed.map((it) => html`<option value=${it.host} selected=${it === login}>${it.title}</option>`)}
+    </select></div>`;
+  const steps = html`${allowed.length > 1 && hostChoice}
+      ${lacksMd5 && knowsOnlyMd5(system) && md5Notice(title!, system)}
+      ${secretNotice(volume, newHost, proof?.user)}
       <ol class="steps">${stepsFor[system](attachment).map(
         ({ text, code }) => html`<li key=${text}><p>${text}</p>
           ${code !== "" && html`<${CodeBlock} text=${code} label=${`${text} (${system})`} secret=${proof?.secret} />`}</li>`,
@@ -63,7 +75,7 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
     <section class="panel pad stack">
       ${systemChoice(system, setSystem)}
       ${
-        system !== "Linux" || newHost !== undefined
+        system !== "Linux" || added !== undefined
           ? steps
           : html`<${AttachCommand} key=${name} name=${name} from=${brick.apiAddress} />
             <details class="command"><summary>${icon("right")}Without END's package</summary>
@@ -73,7 +85,28 @@ export function AttachPage({ name, newHost }: AttachPageProps) {
   </div>`;
 }
 
-function secretNotice({ access, name }: Volume, newHost: NewHost | undefined, hasProof: boolean) {
+/** How an allowed host logs in. A project's user is not told that of a host from outside it. */
+function loginOf({ allowed }: Volume, host: string, known: readonly Host[]) {
+  const record = known.find(({ name }) => name === host);
+  const title = record === undefined ? host : choiceTitle(record, known);
+  if (allowed.some((grant) => grant.host === host && grant.ownSecret)) {
+    return { host, title, user: host, lacksMd5: true };
+  }
+  if (record === undefined) return { host, title, user: hiddenUser, lacksMd5: false };
+  const { chapUser: user, weakest = "md5" } = record;
+  return { host, title, user, lacksMd5: weakest !== "md5" };
+}
+
+function md5Notice(title: string, system: HostSystem) {
+  const [who, verb] = system === "Other" ? ["Many systems", "support"] : [system, "supports"];
+  return notice(
+    "warning",
+    html`<b>${who} ${verb} only MD5 for CHAP, which END refuses from ${title}.</b> To log in that
+      way, give it a new secret for this system under <a class="link" href="/hosts">Hosts</a>.`,
+  );
+}
+
+function secretNotice({ access, name }: Volume, newHost: NewHost | undefined, user?: string) {
   if (newHost !== undefined) {
     const text = "Lost it? Make a new one under Hosts.";
     return notice("warning", html`<b>The secret of ${newHost.user} is shown only now.</b> ${text}`);
@@ -82,7 +115,11 @@ function secretNotice({ access, name }: Volume, newHost: NewHost | undefined, ha
     const link = html`<a class="link" href=${volumePath(name)}>Allow a host</a>`;
     return notice("warning", html`<b>No host may use ${name} yet.</b> ${link} first.`);
   }
-  if (!hasProof) return null;
+  if (user === undefined) return null;
+  if (user === hiddenUser) {
+    const text = `This host is outside your project. Ask an admin for its \`${user}\` and \`${hiddenSecret}\`.`;
+    return notice("plain", withCode(text));
+  }
   return notice(
     "plain",
     html`Put the host's secret in place of <code>${hiddenSecret}</code>. It was

@@ -29,7 +29,7 @@ export function ColdDataChoice({ chosen, isEncrypted, choose }: ColdDataProps) {
   };
   const warning = codes.find(({ code }) => code === chosen.code)?.warning;
   return html`<div><label for=${id}>Erasure code</label>
-    <select id=${id} class="field" onChange=${onChange}>
+    <select id=${id} name="code" class="field" onChange=${onChange}>
       <option value="" selected=${chosen.code === undefined}>None</option>
       ${codes.map(({ code, cost, survivesBricks, fitsBytes, obstacle }) => {
         const facts = `${cost} times the space, survives ${counted(survivesBricks, "lost brick")}, ${sizeText(fitsBytes)} fit`;
@@ -39,7 +39,7 @@ export function ColdDataChoice({ chosen, isEncrypted, choose }: ColdDataProps) {
     </select>
     <p class="hint">Data that have not changed for an hour take less space, and are slower to read.
       ${warning && ` Mind that ${warning}.`}</p></div>
-    <label class="check"><input type="checkbox" checked=${chosen.compress} disabled=${isEncrypted}
+    <label class="check"><input type="checkbox" name="compress" checked=${chosen.compress} disabled=${isEncrypted}
       onChange=${() => choose({ ...chosen, compress: !chosen.compress })} />
       <span><b>Compress cold data</b><small>Encrypted data cannot be compressed.</small></span></label>`;
 }

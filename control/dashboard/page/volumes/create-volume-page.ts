@@ -7,13 +7,13 @@ import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { ProjectChoice } from "../frame/project-choice.ts";
 import { useTitle } from "../frame/title.ts";
-import { hostTitle, sortedHosts } from "../hosts/host-name.ts";
+import { choiceTitle, sortedHosts } from "../hosts/host-name.ts";
 import { addedHost, emptyHost, HostFields, hostFields } from "../hosts/new-host.ts";
 import { useChange } from "../parts/dialog.ts";
 import { loadingRows } from "../parts/empty.ts";
 import { html, typed } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
-import { refusalNotice } from "../parts/notice.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 import { SizeField, sizeBytesOf } from "../parts/size-field.ts";
 import { keepText, usualKeep } from "../snapshots/keep-rules.ts";
 import { ClassChoice, type ClassName } from "./class-choice.ts";
@@ -89,12 +89,12 @@ export function CreateVolumePage() {
         <${ClassChoice} chosen=${input.deviceClass ?? "none"}
           choose=${(deviceClass: ClassName) => setInput({ ...input, deviceClass })} />
         <fieldset><legend>Who may use it</legend><div class="checks">
-          ${known?.ok && sortedHosts(known.value.filter(isNamed)).map((host) => hostBox(host.name, hostTitle(host)))}
+          ${known?.ok && sortedHosts(known.value.filter(isNamed)).map((host) => hostBox(host.name, choiceTitle(host, known.value)))}
           ${hostBox(newHostChoice, "A new host")}
           </div>
           ${
             hosts.includes(newHostChoice)
-              ? html`<div class="inset"><${HostFields} input=${newHost} onInput=${setNewHost} /></div>`
+              ? html`<div class="inset"><${HostFields} input=${newHost} nameField="newHost" onInput=${setNewHost} /></div>`
               : hosts.length === 0 &&
                 html`<p class="hint">Without a host, ${(project ?? session.project) ? "nobody" : "only root and the brick's user at loopback portals"} may use it.</p>`
           }

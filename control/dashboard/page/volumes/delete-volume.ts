@@ -19,6 +19,7 @@ export function DeleteVolume({ volume, onClose }: { volume: Volume; onClose: () 
     force: hosts > 0,
     now: isForGood,
     keepSnapshots,
+    withSnapshots: isForGood && !keepSnapshots,
   });
   const onDone = () => {
     say(isForGood ? `${name} is destroyed` : `${name} is deleted`);
@@ -39,9 +40,9 @@ export function DeleteVolume({ volume, onClose }: { volume: Volume; onClose: () 
         will lose the disk. Unmount it there first.`,
       )
     }
-    <label class="check"><input type="checkbox" checked=${isForGood}
+    <label class="check"><input type="checkbox" name="now" checked=${isForGood}
       onChange=${() => setForGood(!isForGood)} /><span>Destroy the data at once</span></label>
-    <label class="check"><input type="checkbox" checked=${keepSnapshots}
+    <label class="check"><input type="checkbox" name="keepSnapshots" checked=${keepSnapshots}
       onChange=${() => setKeeping(!keepSnapshots)} />
       <span>Keep its snapshots<small>Otherwise they are destroyed with it.</small></span></label>
   <//>`;

@@ -72,7 +72,7 @@ function Restore({ volume, onClose }: DeletedProps) {
     act=${act} onDone=${onDone} onClose=${onClose}>
     <p>It comes back with all its data, and the same hosts may use it.</p>
     <div><label for=${id}>Name</label>
-      <input id=${id} class="field" autocomplete="off" spellcheck=${false} value=${name}
+      <input id=${id} name="as" class="field" autocomplete="off" spellcheck=${false} value=${name}
         onInput=${(event: Event) => setName(typed(event))} />
       ${isTaken && html`<p class="hint">Another volume is called ${volume.name} now.</p>`}</div>
   <//>`;

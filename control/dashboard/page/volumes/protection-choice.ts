@@ -12,7 +12,7 @@ export function protectionChoice(chosen: number, bricks: number, choose: (copies
     ${protections.map(({ copies, text }) => {
       const isPossible = copies <= bricks;
       const want = `Needs ${copies} bricks; you have ${bricks}.`;
-      return html`<label class="option"><input type="radio" name="copies" checked=${copies === chosen}
+      return html`<label class="option"><input type="radio" name="copies" data-label="Protection" checked=${copies === chosen}
         disabled=${!isPossible} onChange=${() => choose(copies)} />
         <b>${copies === 1 ? "1 copy" : `${copies} copies`}</b><span>${isPossible ? text : want}</span></label>`;
     })}

@@ -23,7 +23,7 @@ export function RenameVolume({ volume, onClose }: { volume: Volume; onClose: () 
   return html`<${Confirm} title=${`Rename ${name}`} verb="Rename" isDanger=${hosts > 0}
     ...${hosts > 0 ? { mustType: name } : {}} act=${act} onDone=${onDone} onClose=${onClose}>
     <div><label for=${id}>New name</label>
-      <input id=${id} class="field" autocomplete="off" spellcheck=${false} required value=${to}
+      <input id=${id} name="to" class="field" autocomplete="off" spellcheck=${false} required value=${to}
         onInput=${(event: Event) => setTo(typed(event))} />
       <p class="hint">Its iSCSI target gets this name, too, so hosts must be attached again. Its data,
         snapshots, backups and mirror stay with it, not with the old name.</p></div>

@@ -43,7 +43,7 @@ export function ResizeVolume({ volume, onClose }: VolumeDialogProps) {
     }
     ${
       isSmaller &&
-      html`<label class="check"><input type="checkbox" checked=${acceptLoss}
+      html`<label class="check"><input type="checkbox" name="acceptLoss" data-label="Accept loss" checked=${acceptLoss}
         onChange=${() => setAcceptLoss(!acceptLoss)} />Accept loss, if a partition or its table reaches further</label>`
     }
   <//>`;

@@ -2,7 +2,7 @@ import type { Overview } from "../../../api/resources/cluster-resources.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
-import { type SizeInput, sizeBytesOf } from "../parts/size-field.ts";
+import { type SizeInput, sizeBytesOf, sizeInput } from "../parts/size-field.ts";
 import { usualKeep } from "../snapshots/keep-rules.ts";
 import { sizeText } from "../text/size.ts";
 import type { ClassName } from "./class-choice.ts";
@@ -48,7 +48,8 @@ function commandOf(input: VolumeInput): string {
   const protection = code ? `--code ${code}` : copies !== 2 && `--copies ${copies}`;
   const options = [protection, compress && "--compress", encrypt && "--encrypt"].filter(Boolean);
   if ((input.deviceClass ?? "none") !== "none") options.push(`--device-class ${input.deviceClass}`);
-  const words = ["endisk volume create", name || "NAME", `--size ${size.text}${size.unit}`];
+  const exact = sizeInput(sizeBytesOf(size) ?? 0);
+  const words = ["endisk volume create", name || "NAME", `--size ${exact.text}${exact.unit}`];
   const create = [...words, ...options, ...(project ? ["--project", project] : [])].join(" ");
   if (!snapshots) return create;
   const keep = Object.entries(usualKeep).map(([period, count]) => `${period}=${count}`);
