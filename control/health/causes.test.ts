@@ -4,7 +4,8 @@ import type { DeletedVolume } from "../../brick/cluster/cluster-state.ts";
 import { healthText } from "../../tools/endisk/command-line/health-text.ts";
 import { withEvents } from "../state/events.ts";
 import type { HealthInput } from "./health-input.ts";
-import { isHealthy, problemsOf } from "./problems.ts";
+import { isHealthy } from "./problem-codes.ts";
+import { problemsOf } from "./problems.ts";
 import {
   clusterMs,
   downFor,

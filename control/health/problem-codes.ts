@@ -138,3 +138,8 @@ export function meaningOf(code: string): string {
 export const problemSeverity = Object.fromEntries(
   Object.entries(problemTable).map(([code, [severity]]) => [code, severity]),
 ) as Readonly<Record<ProblemCode, Severity>>;
+
+/** Whether no problem needs action from the operator. */
+export function isHealthy(problems: readonly { readonly severity: Severity }[]): boolean {
+  return problems.every(({ severity }) => severity === "info");
+}

@@ -10,7 +10,8 @@ import { uuid } from "../state/testing/test-cluster.ts";
 import { clockDifferenceMsMax } from "./bricks/brick-problems.ts";
 import { certificateWarnMs } from "./bricks/certificate-problems.ts";
 import type { HealthInput } from "./health-input.ts";
-import { isHealthy, problemsOf } from "./problems.ts";
+import { isHealthy } from "./problem-codes.ts";
+import { problemsOf } from "./problems.ts";
 import {
   clusterMs,
   downFor,

@@ -142,8 +142,3 @@ function problemOf(group: readonly Finding[]): Problem {
 function rankOf({ severity }: Pick<Problem, "severity">): number {
   return severities.indexOf(severity);
 }
-
-/** Whether no problem needs action from the operator. */
-export function isHealthy(problems: readonly Pick<Problem, "severity">[]): boolean {
-  return problems.every(({ severity }) => severity === "info");
-}

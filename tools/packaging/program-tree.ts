@@ -22,9 +22,9 @@ import type { InstalledBuild } from "../../control/node/installed-build.ts";
 import { owner } from "./owner.ts";
 
 /**
- * The files that every package contains. Node.js refuses to strip types below `node_modules`, and
- * stripping them costs time and memory at each start. So a package has JavaScript, in which blanks
- * replace the types: the lines and columns of a stack trace are those of the source.
+ * The files that every package contains. Stripping types costs time and memory at each start that
+ * has no cache. So a package has JavaScript, in which blanks replace the types: the lines and
+ * columns of a stack trace are those of the source.
  */
 
 export const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -40,21 +40,21 @@ export const cacheFolder = join(
   "endisk-packaging",
 );
 
-const programFiles = [
-  "{brick,control,iscsi,tools/csi,tools/endisk,tools/kubernetes,tools/linux}/**/*.*",
-  "tools/proxmox/*.ts",
-  "tools/exit-codes.ts",
-  "tools/bin/*",
-  "LICENSE",
-];
-const testFiles = /\.(?:test|bench)\.ts$|\/testing\/|\/tsconfig\.json$/;
 /** Bricks bundle the dashboard from its sources; see control/dashboard/page-packer-io.ts. */
 const pageFolder = "control/dashboard/page/";
 const sharedWithPage = sharedModules.map((path) => join(pageFolder, path));
 
+/** The product's files in the checkout, by the list that `npm pack` follows. */
+export function programFiles(): string[] {
+  const { files }: { files: string[] } = readJson("package.json");
+  const exclude = files.filter((file) => file.startsWith("!")).map((file) => file.slice(1));
+  const wanted = files.filter((file) => !file.startsWith("!"));
+  return globSync(wanted, { cwd: root, exclude });
+}
+
 /** Writes END's own files into `folder`. `commit` is the hash that `endisk --version` reports. */
 export function writeProgram(folder: string, commit: string): void {
-  const paths = globSync(programFiles, { cwd: root }).filter((path) => !testFiles.test(path));
+  const paths = programFiles();
   const modules = new Set(paths.filter((p) => p.endsWith(".ts") && !p.startsWith(pageFolder)));
   for (const path of paths) {
     if (!modules.has(path) || sharedWithPage.includes(path))
@@ -67,7 +67,7 @@ export function writeProgram(folder: string, commit: string): void {
       .replace('"$Format:%H$"', `"${commit}"`);
     writeFile(join(folder, path.replace(/\.ts$/, ".js")), code);
   }
-  const { scripts, devDependencies, private: _, ...manifest } = readJson("package.json");
+  const { scripts, files, devDependencies, private: _, ...manifest } = readJson("package.json");
   if (owner.repository !== null) manifest.repository = owner.repository;
   writeFile(join(folder, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   const { oldest, newest } = ownLevels;

@@ -3,7 +3,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
-import { isHealthy } from "../../../control/health/problems.ts";
+import { isHealthy } from "../../../control/health/problem-codes.ts";
 import { patiently } from "../engine/scene.ts";
 import { BrickStopped } from "../platform/sim-clock.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";

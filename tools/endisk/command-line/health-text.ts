@@ -1,6 +1,6 @@
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import type { Problem } from "../../../control/api/resources/cluster-resources.ts";
-import { isHealthy } from "../../../control/health/problems.ts";
+import { isHealthy } from "../../../control/health/problem-codes.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 
 /** The first section of `endisk status`. */

@@ -11,7 +11,7 @@ import type {
   Status,
   Volume,
 } from "../../../control/api/resources/cluster-resources.ts";
-import { isHealthy } from "../../../control/health/problems.ts";
+import { isHealthy } from "../../../control/health/problem-codes.ts";
 import { counted } from "../../../control/state/counted-text.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { healthText, timeText } from "../command-line/health-text.ts";
