@@ -159,6 +159,32 @@ test("Never removes the schedule of its row, and is not offered where it would n
   assert.equal(await field("Hourly").inputValue(), "24");
 });
 
+test("each schedule form saves a calendar after a refusal, and its list shows the next run", async () => {
+  const forms = [
+    ["/backups", "Schedule backups", "GET /v1/backup-schedules"],
+    ["/volumes", "Schedule snapshots", "GET /v1/schedules"],
+    ["/volumes/web", "Retention", "GET /v1/schedules"],
+  ] as const;
+  for (const [at, [path, button, route]] of forms.entries()) {
+    const calendar = `Sunday at 0${at}:30`;
+    await open(path);
+    await press(button);
+    if (path === "/backups") await field("How often").selectOption("At set times");
+    await field("Run at").fill("Sunday");
+    const ownZone = await page.evaluate("Intl.DateTimeFormat().resolvedOptions().timeZone");
+    assert.equal(await field("Time zone").inputValue(), ownZone);
+    await press("Save");
+    await page.getByRole("dialog").getByText("must give days").waitFor();
+    await field("Run at").fill(calendar);
+    await field("Time zone").fill("Asia/Tokyo");
+    await save();
+    const { items } = await cluster.callApi(route, {});
+    assert.equal(items.find((it) => it.calendar === calendar)?.timeZone, "Asia/Tokyo");
+    await page.getByText(new RegExp(`${calendar} .Asia/Tokyo.*Next run`)).waitFor();
+  }
+  await page.getByText(/^Scheduled to \w+, Sunday at 00:30/).waitFor();
+});
+
 test("a rotation of the secret shows the new recovery key", async () => {
   const keyNow = async () => (await cluster.callApi("GET /v1/secret/recovery-key")).recoveryKey;
   const shownKey = () => page.getByRole("region", { name: "Recovery key" }).innerText();

@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { matchesSelector } from "../../../brick/cluster/records/selectors.ts";
-import { backupStatusesOf, volumesWithoutBackup } from "../../health/backups/backup-status.ts";
 import { backupEveryMs, repositoryName } from "../../state/backups/backup-schema.ts";
 import { keepRule } from "../../state/snapshots/snapshot-schema.ts";
 import { backupDigits, projectName, recoveryKey, volumeName } from "../../state/values.ts";
@@ -21,13 +20,14 @@ import {
 } from "../resources/backup-resources.ts";
 import { job, volume } from "../resources/cluster-resources.ts";
 import { about, knownTime, listOf, time } from "../resources/fields.ts";
+import { calendarInput } from "../snapshots/schedule-fields.ts";
 import { selectorField } from "../snapshots/selectors.ts";
 import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
 import { limitsField, protectionInput, uuidField } from "../volumes/volume-routes.ts";
 import { scheduleBackups } from "./backup-scheduling.ts";
+import { backupSchedulesFor, backupStatusesFor, missingBackupsFor } from "./backup-views.ts";
 import {
-  backupScheduleViews,
   cancelBackups,
   deleteBackup,
   isOfDestroyed,
@@ -179,18 +179,26 @@ export const backupRoutes = {
   "GET /v1/backup-status": route({
     summary: "Show how old the newest backup of each volume is, and which backups are running",
     role: "viewer",
+    forProjects: true,
     commands: ["backup status"],
     input: z.object({}),
     reply: listOf(backupStatus),
-    act: async (admin) => ({ items: backupStatusesOf(await admin.fresh(), await admin.stats()) }),
+    act: async (admin) => {
+      await admin.fresh();
+      return { items: await backupStatusesFor(admin) };
+    },
   }),
   "GET /v1/backup-status/missing": route({
     summary: "List the volumes that have no backup, or only an old one and no schedule",
     role: "viewer",
+    forProjects: true,
     commands: ["backup status"],
     input: z.object({}),
     reply: listOf(missingBackup),
-    act: async (admin) => ({ items: volumesWithoutBackup(await admin.fresh()) }),
+    act: async (admin) => {
+      await admin.fresh();
+      return { items: missingBackupsFor(admin) };
+    },
   }),
   "GET /v1/backups": route({
     summary: "List the backups in a repository, newest first",
@@ -303,10 +311,14 @@ export const backupRoutes = {
   "GET /v1/backup-schedules": route({
     summary: "List the backup schedules",
     role: "viewer",
+    forProjects: true,
     commands: ["backup status"],
     input: z.object({}),
     reply: listOf(backupSchedule),
-    act: async (admin) => ({ items: backupScheduleViews(await admin.fresh()) }),
+    act: async (admin) => {
+      await admin.fresh();
+      return { items: backupSchedulesFor(admin) };
+    },
   }),
   "POST /v1/backup-schedules": route({
     summary: "Back up volumes on a schedule, and expire old backups",
@@ -322,6 +334,7 @@ export const backupRoutes = {
           message: "must be from 300, five minutes, to 2678400, 31 days",
         })
         .default(86_400),
+      ...calendarInput,
       keep: about(keepRule.optional(), "the retention; absent: remove the schedule"),
       replaces: about(
         z
@@ -334,11 +347,13 @@ export const backupRoutes = {
         "a schedule that ends with the same change, as when its repository or its volumes change",
       ),
     }),
-    needs: { everySeconds: "keep", replaces: "keep" },
+    needs: { everySeconds: "keep", calendar: "keep", replaces: "keep" },
+    excludes: { everySeconds: "calendar" },
     reply: listOf(backupSchedule),
     act: async (admin, input) => {
       await scheduleBackups(admin, input);
-      const all = backupScheduleViews(await admin.fresh());
+      await admin.fresh();
+      const all = backupSchedulesFor(admin);
       return { items: all.filter((schedule) => schedule.repository === input.repository) };
     },
   }),

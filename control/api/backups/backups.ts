@@ -16,11 +16,7 @@ import {
   volumeCalled,
 } from "../../../brick/cluster/cluster-state.ts";
 import { own } from "../../../brick/cluster/records/accounts.ts";
-import {
-  newestBackup,
-  type RepositoryRecord,
-  repositoryById,
-} from "../../../brick/cluster/records/backups.ts";
+import { newestBackup, type RepositoryRecord } from "../../../brick/cluster/records/backups.ts";
 import type { ClassPreference } from "../../../brick/cluster/records/class-preference.ts";
 import type { IoLimits } from "../../../brick/cluster/records/io-limits.ts";
 import { inheritedLabels, type Labels } from "../../../brick/cluster/records/labels.ts";
@@ -32,20 +28,13 @@ import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import { backupKey } from "../../health/concerns.ts";
 import { mappedBytes } from "../../node/brick-stats.ts";
 import { projectCreation } from "../../state/projects/project-commands.ts";
-import { selectorSchedulesOf } from "../../state/schedules/coverage.ts";
 import { wrongLockLength } from "../../state/snapshots/snapshot-schema.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import type { GivenTime } from "../read-time.ts";
-import {
-  type Backup,
-  type BackupSchedule,
-  type BackupStatus,
-  backupView,
-} from "../resources/backup-resources.ts";
+import { type Backup, type BackupStatus, backupView } from "../resources/backup-resources.ts";
 import { timeOf } from "../resources/fields.ts";
 import { requirePast } from "../snapshots/point-in-time.ts";
-import { selectionView } from "../snapshots/selectors.ts";
 import { checkFit } from "../space/fit.ts";
 import { restoreDomainNeed, restoreNeed } from "../space/space-needs.ts";
 import {
@@ -386,19 +375,4 @@ async function chosenBackup(admin: Admin, choice: BackupChoice, purpose: "restor
   const found = chooseBackup(all, choice.backup, purpose);
   if (!found.ok) throw new Refusal(found.code, `repository ${repository.name} ${found.why}`);
   return { repository, chosen: found.backup, all };
-}
-
-export function backupScheduleViews(state: ClusterState): BackupSchedule[] {
-  const named = state.backupSchedules.flatMap(({ uuids, repository: id, everyMs, keep }) => {
-    const volumes = uuids.flatMap((uuid) => volumeByUuid(state, uuid)?.name ?? []).sort();
-    const repository = repositoryById(state, id)!.name;
-    return volumes.length === 0 ? [] : { volumes, repository, everySeconds: everyMs / 1000, keep };
-  });
-  const selecting = selectorSchedulesOf(state).flatMap((schedule) => {
-    const { backup } = schedule;
-    if (backup === undefined) return [];
-    const repository = repositoryById(state, backup.repository)!.name;
-    return { ...selectionView(state, schedule), repository, everySeconds: backup.everyMs / 1000 };
-  });
-  return [...named, ...selecting];
 }

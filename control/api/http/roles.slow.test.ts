@@ -96,6 +96,7 @@ test("every route admits exactly the roles that the policy names, and audits the
 /** The routes that are open to projects, stated apart from the table of routes. */
 const forProjects = [
   /^POST \/v1\/api-tokens\/\{name\}\/bind$/,
+  /^GET \/v1\/backup-(?:status|schedules)\b/,
   /^GET \/v1\/(?:overview|live|events|jobs|codes|date|backups\/unrestored|projects|projects\/\{name\})$/,
   /^\w+ \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|journals|hosts|session)\b(?!.*\/(?:pin|move|digests|limits?)$)/,
 ];

@@ -1,8 +1,7 @@
 import { z } from "zod";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
-import type { SelectorSchedule, VolumeSelector } from "../../../brick/cluster/records/selectors.ts";
+import type { VolumeSelector } from "../../../brick/cluster/records/selectors.ts";
 import { hasFeature } from "../../../brick/rpc/feature-level.ts";
-import { selectedVolumes } from "../../state/schedules/coverage.ts";
 import { retentionGraceMs } from "../../state/schedules/grace.ts";
 import { volumeSelector } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
@@ -40,9 +39,4 @@ export function selectorIn(
     throw new Refusal("invalid", message);
   }
   return selector === undefined ? null : { ...(project && { project }), ...selector };
-}
-
-export function selectionView(state: ClusterState, { selector, keep }: SelectorSchedule) {
-  const volumes = selectedVolumes(state, selector).map(({ name }) => name);
-  return { selector, volumes: volumes.sort(), keep };
 }

@@ -46,8 +46,9 @@ function isOld(
   schedule: BackupSchedule | undefined,
   now: Date,
 ): boolean {
-  // A selector's new volume waits for the next period.
-  if (lastGoodAt === undefined) return run === undefined && schedule?.selector === undefined;
+  // A first backup waits for the calendar, and that of a selector's new volume for the next period.
+  const mayWait = schedule?.selector !== undefined || schedule?.calendar !== undefined;
+  if (lastGoodAt === undefined) return run === undefined && !mayWait;
   const seconds = (now.getTime() - Date.parse(lastGoodAt)) / 1000;
   return seconds > (schedule === undefined ? unscheduledSeconds : 2 * schedule.everySeconds);
 }

@@ -10,9 +10,8 @@ import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { notice } from "../parts/notice.ts";
 import { refusalNotice } from "../parts/refusal.ts";
-import { keepText } from "../snapshots/keep-rules.ts";
+import { backupScheduleText } from "../snapshots/keep-rules.ts";
 import { selectorPanel } from "../snapshots/selector-fields.ts";
-import { spanText } from "../text/date-time.ts";
 import { AddRepository, type NewRepository } from "./add-repository.ts";
 import { type BackupRow, backupHeadline, backupRows } from "./backup-rows.ts";
 import { type BackupVerb, backupTable } from "./backup-table.ts";
@@ -85,6 +84,8 @@ export function BackupsPage() {
   }
   const schedule = html`<div class="actions"><button class="button main" onClick=${() => ask("schedule")}>
     Schedule backups</button></div>`;
+  const scheduleText = (it: BackupSchedule) =>
+    `To ${it.repository}, ${backupScheduleText(it, now)}`;
   const { tone, title, text } = backupHeadline(rows);
   return html`<div class="page">${head(mayChange && schedule)}
     ${names.length > 0 && notice(tone, html`<b>${title}.</b> ${text}`)}
@@ -100,10 +101,6 @@ export function BackupsPage() {
       isAdmin ? () => ask("add") : null,
     )}
     ${dialogs}</div>`;
-}
-
-function scheduleText({ repository, everySeconds, keep }: BackupSchedule): string {
-  return `To ${repository}, every ${spanText(everySeconds)}. ${keepText(keep)}`;
 }
 
 interface DialogsProps {

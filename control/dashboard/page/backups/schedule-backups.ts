@@ -5,15 +5,21 @@ import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { notice } from "../parts/notice.ts";
+import { CalendarFields } from "../snapshots/calendar-fields.ts";
 import type { Keep } from "../snapshots/keep-rules.ts";
 import { keepFields, SelectorFields, selectorText } from "../snapshots/selector-fields.ts";
+import { ownTimeZone, type Timing } from "../snapshots/timing.ts";
 import { spanText } from "../text/date-time.ts";
 import { firstOf } from "../text/words.ts";
 import { RepositoryChoice } from "./repository-choice.ts";
 import { type ScheduleEdits, scheduleForm } from "./schedule-form.ts";
 
 const hour = 3600;
+/** The choice that stands for a calendar, among those that are a number of seconds. */
+const byCalendar = -1;
+const nightly = { calendar: "daily at 02:00", timeZone: ownTimeZone };
 const spans: readonly (readonly [seconds: number, text: string])[] = [
+  [byCalendar, "At set times"],
   [hour, "Every hour"],
   [6 * hour, "Every 6 hours"],
   [24 * hour, "Every day"],
@@ -44,7 +50,7 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
   }));
   const edit = (more: Partial<ScheduleEdits>) => setEdits({ ...edits, ...more });
   const { shown, request, overwritten, covering } = scheduleForm(edits, opened, planned);
-  const { selector, repository, everySeconds } = shown;
+  const { selector, repository, everySeconds, timing } = shown;
   const isRemoval = everySeconds === 0;
   const id = useId();
   const names = selector ? selectorText(selector) : firstOf(shown.volumes, namesMax);
@@ -67,7 +73,14 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
       onChange=${() => toggle(name)} /><span>${name}</span></label>`,
   )}</div></fieldset>`;
   const choices = new Map([...(opened ? [[0, "Never"] as const] : []), ...spans]);
-  if (!choices.has(everySeconds)) choices.set(everySeconds, `Every ${spanText(everySeconds)}`);
+  const chosen = timing ? byCalendar : everySeconds;
+  if (!choices.has(chosen)) choices.set(chosen, `Every ${spanText(chosen)}`);
+  const choose = (seconds: number) =>
+    edit(
+      seconds === byCalendar
+        ? { everySeconds: 24 * hour, timing: nightly }
+        : { everySeconds: seconds, timing: null },
+    );
   return html`<${Confirm} title="Schedule backups" verb="Save" isDanger=${false}
     act=${change("POST /v1/backup-schedules", request)} onDone=${onDone} onClose=${onClose}>
     ${
@@ -87,11 +100,12 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
         choose=${(repository: string) => edit({ repository })} />`
     }
     <div><label for=${id}>How often</label>
-      <select id=${id} class="field" onChange=${(event: Event) => edit({ everySeconds: Number(typed(event)) })}>
+      <select id=${id} class="field" onChange=${(event: Event) => choose(Number(typed(event)))}>
         ${[...choices].map(
           ([seconds, text]) =>
-            html`<option key=${seconds} value=${seconds} selected=${seconds === everySeconds}>${text}</option>`,
+            html`<option key=${seconds} value=${seconds} selected=${seconds === chosen}>${text}</option>`,
         )}</select></div>
+    ${timing && html`<${CalendarFields} timing=${timing} onChange=${(timing: Timing) => edit({ timing })} />`}
     ${
       isRemoval
         ? html`<p>This removes the schedule of ${names} to <b>${repository}</b>. Its backups stay.</p>`

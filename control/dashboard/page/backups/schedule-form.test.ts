@@ -42,3 +42,13 @@ test("backups that are made every hour are kept for a day, unless the user says 
   assert.deepEqual(requestOf({ everySeconds: 3600 }, both).keep, { hourly: 24, monthly: 60 });
   assert.deepEqual(requestOf({ everySeconds: 3600, keep: { daily: 1 } }, both).keep, { daily: 1 });
 });
+
+test("a calendar stays while the retention is edited, and ends when an interval is chosen", () => {
+  const timing = { calendar: "Sunday at 03:30", timeZone: "Asia/Tokyo" };
+  const timingOf = (edits: Partial<ScheduleEdits>) => {
+    const { calendar, timeZone, everySeconds } = requestOf(edits, { ...both, ...timing });
+    return [calendar, timeZone, everySeconds];
+  };
+  assert.deepEqual(timingOf({ keep: { weekly: 4 } }), [...Object.values(timing), undefined]);
+  assert.deepEqual(timingOf({ everySeconds: 3600, timing: null }), [undefined, undefined, 3600]);
+});

@@ -1,6 +1,7 @@
 import type { InputOf } from "../../../api/client/api-call.ts";
 import type { BackupSchedule } from "../../../api/resources/backup-resources.ts";
 import { isSameSelector, type Keep, type Selector } from "../snapshots/keep-rules.ts";
+import type { Timing } from "../snapshots/timing.ts";
 
 /**
  * What the form for a backup schedule shows, and the one request that makes it so. A value that the
@@ -14,6 +15,8 @@ export interface ScheduleEdits {
   readonly repository: string;
   /** 0 removes the schedule that was opened. */
   readonly everySeconds?: number;
+  /** Null: at intervals. */
+  readonly timing?: Timing | null;
   readonly keep?: Keep;
 }
 
@@ -40,17 +43,20 @@ export function scheduleForm(
   const covering = others.filter((schedule) => schedule.selector && overlaps(schedule));
   const present = opened ?? overwritten[0];
   const everySeconds = edits.everySeconds ?? present?.everySeconds ?? daySeconds;
+  const { calendar, timeZone } = (edits.timing === undefined ? present : edits.timing) ?? {};
+  const timing = calendar === undefined || isRemoval ? null : { calendar, timeZone };
   // Without an hourly count, only one backup a day would be kept.
-  const isOftener = edits.everySeconds !== undefined && !isRemoval && everySeconds < daySeconds;
+  const isOftener =
+    edits.everySeconds !== undefined && !isRemoval && !timing && everySeconds < daySeconds;
   const hourly = isOftener && { hourly: Math.min(24, Math.ceil(daySeconds / everySeconds)) };
   const keep = edits.keep ?? { ...hourly, ...(present?.keep ?? usualKeep) };
   const selector = edits.selector && { ...present?.selector, ...edits.selector };
-  const shown = { volumes, selector, repository, everySeconds, keep };
+  const shown = { volumes, selector, repository, everySeconds, timing, keep };
   const which = selector ? { selector } : { volumes };
   const replaces = opened && identityOf(opened);
   const request: InputOf<"POST /v1/backup-schedules"> = isRemoval
     ? identityOf(shown)
-    : { ...which, repository, everySeconds, keep, replaces };
+    : { ...which, repository, ...(timing ?? { everySeconds }), keep, replaces };
   return { shown, request, overwritten, covering };
 }
 

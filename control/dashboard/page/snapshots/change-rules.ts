@@ -5,8 +5,10 @@ import { usePage } from "../frame/page-context.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
 import { listed } from "../text/words.ts";
+import { CalendarFields } from "./calendar-fields.ts";
 import { type Keep, keepText, usualKeep } from "./keep-rules.ts";
 import { keepFields } from "./selector-fields.ts";
+import { type Timing, timingFields } from "./timing.ts";
 
 const windows: readonly (readonly [hours: number, text: string])[] = [
   [0, "Off"],
@@ -29,6 +31,8 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
   // What the user has not edited stays undefined, and so is not sent.
   const [editedKeep, setKeep] = useState<Keep>();
   const [editedHours, setHours] = useState<number>();
+  const [editedTiming, setTiming] = useState<Timing>();
+  const timing = editedTiming ?? schedule ?? {};
   const keep = editedKeep ?? schedule?.keep ?? {};
   const hours = editedHours ?? (journal?.windowSeconds ?? 0) / 3600;
   const isKept = Object.keys(keep).length > 0;
@@ -38,6 +42,7 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
   const request = {
     name: volume,
     ...(editedKeep && { keep: isKept ? keep : null }),
+    ...(editedTiming && isKept && { keep, calendar: null, ...timingFields(timing) }),
     ...(editedHours !== undefined && { journal: hours === 0 ? null : window }),
   };
   const onDone = () => {
@@ -58,6 +63,7 @@ export function ChangeRules({ volume, schedule, journal, onClose }: ChangeRulesP
       <p class="hint">How many to keep of each. Those that you take yourself stay until you delete them.</p>
       ${volumes.length > 1 && html`<p class="hint">This applies to ${listed(volumes)}, which share their snapshots.</p>`}
     </fieldset>
+    ${isKept && html`<${CalendarFields} timing=${timing} onChange=${setTiming} otherwise="Empty: as often as the retention needs." />`}
     <div><label for=${id}>Journal of recovery points</label>
       <select id=${id} class="field" onChange=${(event: Event) => setHours(Number(typed(event)))}>
         ${choices.map(([count, text]) => html`<option value=${count} selected=${count === hours}>${text}</option>`)}

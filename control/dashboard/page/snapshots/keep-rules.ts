@@ -1,6 +1,8 @@
+import type { BackupSchedule } from "../../../api/resources/backup-resources.ts";
 import type { Journal, Schedule } from "../../../api/resources/snapshot-resources.ts";
 import { spanText } from "../text/date-time.ts";
 import { capital } from "../text/words.ts";
+import { calendarText, nextRunText } from "./timing.ts";
 
 /** Describes a volume's snapshot schedule and journal in words. */
 
@@ -34,8 +36,20 @@ export function keepText(keep: Keep): string {
   return capital(parts.join(", "));
 }
 
-export function pastText(schedule: Schedule | null, journal: Journal | null): string {
-  const snapshots = schedule === null ? "No snapshot schedule" : keepText(schedule.keep);
+/** A snapshot schedule in words, without a last full stop. */
+export function scheduleText(schedule: Schedule, now: Date): string {
+  const calendar = calendarText(schedule);
+  return `${calendar ? `Runs ${calendar}. ` : ""}${keepText(schedule.keep)}. ${nextRunText(schedule, now)}`;
+}
+
+/** Such as "every 6 h. Daily for 7 days. Next run: Today, 18:00". */
+export function backupScheduleText(schedule: BackupSchedule, now: Date): string {
+  const when = calendarText(schedule) ?? `every ${spanText(schedule.everySeconds)}`;
+  return `${when}. ${keepText(schedule.keep)}. ${nextRunText(schedule, now)}`;
+}
+
+export function pastText(schedule: Schedule | null, journal: Journal | null, now: Date): string {
+  const snapshots = schedule === null ? "No snapshot schedule" : scheduleText(schedule, now);
   return journal === null || journal.windowSeconds === 0
     ? snapshots
     : `${snapshots}; recovery points for ${spanText(journal.windowSeconds)}`;

@@ -8,7 +8,7 @@ import { icon } from "../parts/icon.ts";
 import { problemMark } from "../parts/problems.ts";
 import { refusalNotice } from "../parts/refusal.ts";
 import { ChangeRules } from "./change-rules.ts";
-import { keepText, pastText } from "./keep-rules.ts";
+import { pastText, scheduleText } from "./keep-rules.ts";
 import {
   CloneVolume,
   DeleteSnapshot,
@@ -22,6 +22,7 @@ import { RecoveryTimeline } from "./recovery-timeline.ts";
 import { selectorText } from "./selector-fields.ts";
 import { snapshotTable } from "./snapshot-table.ts";
 import { TakeSnapshot } from "./take-snapshot.ts";
+import { VolumeBackups } from "./volume-backups.ts";
 
 const questions: Readonly<Record<PastVerb, (props: PastQuestionProps) => unknown>> = {
   rollback: RollBack,
@@ -58,8 +59,8 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   if (snapshots === null || schedules === null || journals === null) return loadingRows();
   const covering = schedules.ok ? schedules.value.filter((it) => it.volumes.includes(name)) : [];
   const schedule = covering.find(({ selector }) => selector === undefined) ?? null;
-  const selected = covering.flatMap(({ selector, keep }) =>
-    selector === undefined ? [] : `${selectorText(selector)}: ${keepText(keep)}. `,
+  const selected = covering.flatMap((it) =>
+    it.selector === undefined ? [] : `${selectorText(it.selector)}: ${scheduleText(it, now)}. `,
   );
   const journal = (journals.ok && journals.value.find((entry) => entry.volume === name)) || null;
   const onClose = () => {
@@ -68,7 +69,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   };
   const onAsk = (verb: PastVerb, recoveryPoint: RecoveryPoint) => ask({ verb, recoveryPoint });
   const areRulesKnown = schedules.ok && journals.ok;
-  const rules = `${selected.join("")}${selected.length > 0 ? "This volume alone: " : ""}${pastText(schedule, journal)}.`;
+  const rules = `${selected.join("")}${selected.length > 0 ? "This volume alone: " : ""}${pastText(schedule, journal, now)}.`;
   const list = snapshots.ok ? snapshots.value : [];
   return html`
     <${RecoveryTimeline} volume=${volume} past=${{ snapshots: list, journal }} ask=${onAsk} />
@@ -88,7 +89,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
         html`<footer><span>${rows} of ${list.length}</span>
           <button class="button small" onClick=${() => setRows(rows + 50)}>Show more</button></footer>`
       }
-    </section><div class="stack">${children}</div></div>
+    </section><div class="stack"><${VolumeBackups} volume=${name} version=${version} />${children}</div></div>
     ${asked === "snapshot" && html`<${TakeSnapshot} volume=${name} onClose=${onClose} />`}
     ${asked === "rules" && html`<${ChangeRules} volume=${name} schedule=${schedule} journal=${journal} onClose=${onClose} />`}
     ${

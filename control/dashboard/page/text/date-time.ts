@@ -37,6 +37,7 @@ export function dayText(at: Date, now: Date): string {
   const days = daysBetween(at, now);
   if (days === 0) return "Today";
   if (days === 1) return "Yesterday";
+  if (days === -1) return "Tomorrow";
   if (days > 1 && days < 7) return weekday.format(at);
   return (at.getFullYear() === now.getFullYear() ? day : dayOfYear).format(at);
 }
