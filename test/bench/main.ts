@@ -15,6 +15,7 @@ import { addSmokeAndMirrors } from "./smoke-and-mirrors/smoke-and-mirrors.ts";
 import { addSnapshots } from "./snapshots/snapshots.ts";
 import { addColdStart } from "./start-up/cold-start.ts";
 import { addStartUp } from "./start-up/start-up.ts";
+import { addTransfer } from "./transfer/transfer.ts";
 
 /** `npm run bench`: the benchmarks that measure END on this machine. */
 
@@ -29,6 +30,7 @@ addGarbage(bench);
 addReboot(bench);
 addSnapshots(bench);
 addBackup(bench);
+addTransfer(bench);
 addMirror(bench);
 addSmokeAndMirrors(bench);
 addCodes(bench);

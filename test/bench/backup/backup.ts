@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Command } from "commander";
@@ -8,7 +8,7 @@ import { table } from "../../../tools/endisk/command-line/table.ts";
 import { endiskPath } from "../../harness/endisk-io.ts";
 import { RealCluster } from "../../harness/real-cluster-io.ts";
 import { runTool } from "../../harness/run-tool-io.ts";
-import { cpuSeconds } from "../jobs/process-cost.ts";
+import { cpuSecondsWithChildren } from "../jobs/process-cost.ts";
 
 /**
  * Backs up a file system of real files, and restores it, with END, Borg and restic. All three
@@ -114,16 +114,7 @@ async function measure(cluster: RealCluster): Promise<void> {
 
 /** The processor time so far of the tools that have ended, the bricks and their workers. */
 function spentSeconds(cluster: RealCluster): number {
-  const pids = bricks.flatMap((number) => cluster.pidOrNull(number) ?? []);
-  const workers = pids.flatMap((pid) =>
-    readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8")
-      .split(" ")
-      .filter(Boolean)
-      .map(Number),
-  );
-  // The fields cutime and cstime of proc_pid_stat(5), in hundredths of a second.
-  const fields = readFileSync("/proc/self/stat", "utf8").split(") ")[1]!.split(" ");
-  return cpuSeconds([...pids, ...workers]) + (Number(fields[13]) + Number(fields[14])) / 100;
+  return cpuSecondsWithChildren(bricks.flatMap((number) => cluster.pidOrNull(number) ?? []));
 }
 
 async function usedBytes(path: string): Promise<number> {

@@ -15,13 +15,25 @@ export function mainThreadSeconds(pids: readonly number[]): number {
   return secondsIn(pids.map((pid) => `/proc/${pid}/task/${pid}/stat`));
 }
 
-function secondsIn(statPaths: readonly string[]): number {
+/** The time so far of these processes, of their children, and of this one's ended children. */
+export function cpuSecondsWithChildren(pids: readonly number[]): number {
+  const children = pids.flatMap(
+    (pid) => readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").match(/\d+/g) ?? [],
+  );
+  const ended = ["self", ...pids].map((pid) => `/proc/${pid}/stat`);
+  return cpuSeconds([...pids, ...children.map(Number)]) + secondsIn(ended, endedChildrenField);
+}
+
+/** Where utime and cutime are after the command name. The system's time follows each. */
+const [ownField, endedChildrenField] = [11, 13];
+
+function secondsIn(statPaths: readonly string[], field = ownField): number {
   let ticks = 0;
   for (const path of statPaths) {
     const stat = readFileSync(path, "latin1");
     // The command name in parentheses may contain spaces, so count fields after it.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    ticks += Number(fields[11]) + Number(fields[12]);
+    ticks += Number(fields[field]) + Number(fields[field + 1]);
   }
   return ticks / ticksPerSecond;
 }
