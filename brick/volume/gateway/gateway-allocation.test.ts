@@ -8,6 +8,7 @@ import {
 } from "../../../test/testing/volume/gateway-bench.ts";
 import { fillWith } from "../../../test/testing/volume/sector-model.ts";
 import { KiB, MiB } from "../../sizes.ts";
+import { AllocationRuns } from "./allocation-runs.ts";
 
 const large = fillWith(77, 128);
 
@@ -41,6 +42,19 @@ test("GET LBA STATUS looks only a MiB ahead at a random place, and further in a 
   assert.deepEqual(await runsAt(8 * MiB), [64]);
   assert.deepEqual(await runsAt(2 * MiB), [2]);
   assert.deepEqual(await runsAt(MiB, 2), [3, 61]);
+});
+
+test("a query for one run looks up few grains behind that run", async (t) => {
+  const bench = makeBench(makeCluster(13), uncached);
+  for (let at = 0; at < 40; at += 1) await write(bench, at * 128 * KiB, large);
+  const replies = t.mock.method(AllocationRuns.prototype, "addReply");
+  for (let at = 0; at < 79; at += 1) {
+    const asked = bench.gateway.allocation(at * 64 * KiB, 64 * MiB, 1);
+    const runs = [{ lengthBytes: 64 * KiB, mapped: at % 2 === 0 }];
+    assert.deepEqual(await bench.cluster.time.until(asked), { ok: true, runs });
+  }
+  const sizes = replies.mock.calls.map(({ arguments: [, reply] }) => reply.grains.size);
+  assert.ok(sizes.reduce((sum, size) => sum + size) < 3 * 79, `${sizes}`);
 });
 
 test("GET LBA STATUS caches empty ranges until they are written", async () => {

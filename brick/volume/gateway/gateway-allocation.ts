@@ -19,6 +19,12 @@ const grainsMax = 64 * grainsPerShardRun;
 const extentsMax = 1024;
 /** The number of parallel look-ups while scanning empty space. */
 const lookupsMax = 16;
+/**
+ * QEMU asks for one run at a time, so a query for one run first looks up only so many grains, and
+ * then this many times more with each step. Its cost then follows the length of the run.
+ */
+const reachGrainsFirst = 4;
+const reachGrowth = 4;
 /** How much written data an answer describes, if its query is not part of a scan. */
 const probeBytes = 16 * grainBytes;
 const endsMax = 32;
@@ -109,6 +115,7 @@ export class Allocations {
     const readableEnd = Math.ceil((offsetBytes + readableBytes) / grainBytes);
     let extents = 0;
     let parallel = 1;
+    let reachGrains = runsMax === 1 ? reachGrainsFirst : grainsMax;
     let hasAsked = false;
     while (!list.done && extents < extentsMax) {
       const next = Math.floor(list.atBytes / grainBytes);
@@ -120,7 +127,8 @@ export class Allocations {
       if (next >= readableEnd) break;
       if (origin.task?.cancelled) return { ok: false, fault: { code: "cancelled" } };
       hasAsked = true;
-      const spans = shardRunsFrom(next, readableEnd, parallel);
+      const spans = shardRunsFrom(next, Math.min(readableEnd, next + reachGrains), parallel);
+      reachGrains *= reachGrowth;
       const replies = await Promise.all(
         spans.map(({ grain, count }) => this.#lookup(grain, count, deadlineMs)),
       );
