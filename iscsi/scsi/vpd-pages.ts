@@ -10,13 +10,18 @@ import {
 import { blockBytes } from "./cdb.ts";
 import { thirdPartyCopy } from "./copy-capabilities.ts";
 import { deviceIdentification, scsiPorts } from "./identification.ts";
-import type { LogicalUnit } from "./logical-unit.ts";
+import { type LogicalUnit, unitBlocks } from "./logical-unit.ts";
 import { thresholdExponent } from "./space-threshold.ts";
 
 /** Vital product data pages, each without its four-byte header (SPC-4 §7.8, SBC-4 §6.6). */
 
 /** The optimal granularity is 4 KiB: a smaller write costs just as much. */
 const granularityBlocks = 8;
+/**
+ * QEMU allocates two bitmaps with a bit for each unit of unmapping, which at 1 PiB would be 32 GiB
+ * each. So the unit grows beyond 16 TiB, up to the 1 MiB that ESXi allows. Smaller unmaps work too.
+ */
+const unmapUnitsMax = 2 ** 32;
 
 /** The supported VPD pages, sorted by page code because page 00 lists them in this order. */
 export const vpdPages: ReadonlyMap<number, (unit: LogicalUnit) => Buffer> = new Map([
@@ -43,7 +48,8 @@ function modePagePolicy(): Buffer {
   return Buffer.from([0x3f, 0xff, 0x00, 0x00]);
 }
 
-function blockLimits(): Buffer {
+function blockLimits(unit: LogicalUnit): Buffer {
+  const unmapUnitBlocks = 2 ** Math.ceil(Math.log2(unitBlocks(unit) / unmapUnitsMax));
   const page = Buffer.alloc(0x40);
   page[4] = 0x01; // WSNZ
   page[5] = compareAndWriteBlocksMax;
@@ -52,7 +58,7 @@ function blockLimits(): Buffer {
   page.writeUInt32BE((1024 * 1024) / blockBytes, 12); // optimal transfer length
   page.writeUInt32BE(unmapBlocksMax, 20);
   page.writeUInt32BE(unmapDescriptorsMax, 24);
-  page.writeUInt32BE(granularityBlocks, 28);
+  page.writeUInt32BE(Math.max(granularityBlocks, unmapUnitBlocks), 28);
   page.writeUInt32BE(0x8000_0000, 32); // UGAVALID, aligned at 0
   writeUint64(page, writeSameBlocksMax, 36);
   // The atomic write limits: maximum length, no alignment, granularity, no boundaries.
