@@ -215,6 +215,47 @@ test("a prune right before a backup is published frees nothing that the backup u
   });
 });
 
+test("a backup of 20 TiB looks at no more than one of 1 TiB, and keeps what is unchanged", async () => {
+  const lookCounts: number[] = [];
+  for (const sizeBytes of [TiB, 20 * TiB]) {
+    const scene = new BackupScene();
+    const repository = await scene.create();
+    const volume = new MemoryVolume(1, sizeBytes);
+    let lookCount = 0;
+    let base: NamedBackup | null = null;
+    let older: MemorySnapshot | null = null;
+    const last = sizeBytes / 65_536 - 1;
+    for (const grain of [5, 4_000_000, last, 2_000_000]) {
+      volume.writeRandom(grain);
+      if (grain === last) volume.unmap(5);
+      const snapshot = volume.snapshot();
+      const source = snapshot.since(older);
+      const look: typeof source.look = (...asked) => {
+        lookCount += 1;
+        return source.look(...asked);
+      };
+      base = await backUpVolume(
+        scene.deps(repository),
+        scene.about(volume),
+        { ...source, look },
+        base,
+      );
+      older = snapshot;
+      assert.deepEqual(source.readGrains, [grain]);
+      const reader = await BackupReader.open(repository, base.record);
+      for (const at of [5, 4_000_000, last, 2_000_000]) {
+        assert.deepEqual(await reader.read(at, 1), [snapshot.grains.get(at) ?? null]);
+      }
+      assert.equal(
+        base.record.digest,
+        (await digestOfSource(snapshot.since(null))).toString("hex"),
+      );
+    }
+    lookCounts.push(lookCount);
+  }
+  assert.ok(lookCounts[0]! < 50 && lookCounts[0] === lookCounts[1], `${lookCounts}`);
+});
+
 test("a volume too large to back up is refused before memory is allocated", async () => {
   const scene = new BackupScene();
   const repository = await scene.create();

@@ -1,9 +1,9 @@
 import { blake3 } from "../blake3.ts";
-import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { grainState, type SnapshotSource } from "../cluster/snapshot-source.ts";
 import { formatVersions } from "../format-versions.ts";
 import type { Clock } from "../platform/platform.ts";
 import { grainBytes } from "../sizes.ts";
+import { walkSnapshot } from "../volume/snapshot/snapshot-walk.ts";
 import {
   type BackupRecord,
   encodeBackup,
@@ -12,7 +12,7 @@ import {
 } from "./backup-record.ts";
 import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
 import type { KnownBlocks } from "./known-blocks.ts";
-import { inParallel, inParallelRuns } from "./pack-reader.ts";
+import { inParallel } from "./pack-reader.ts";
 import { PackWriter } from "./pack-writer.ts";
 import {
   Entries,
@@ -103,6 +103,8 @@ class BackupRun {
   /** A bitmap of the non-empty grains, and the number of changed grains in each leaf page. */
   readonly #filled: Buffer;
   readonly #changed: Uint16Array;
+  /** The leaves that may have data, in ascending order. No other one is ever visited. */
+  readonly #visited: number[] = [];
   /** The repository locations that are scheduled for pruning. This backup must not use them. */
   #dead = new DeadPlaces([]);
   /** The removal lists (locations scheduled for pruning), as last read from the repository. */
@@ -152,7 +154,7 @@ class BackupRun {
     const { record = null } = this.#base ?? {};
     // The older backup may be damaged, or may have been deleted since the run began.
     const old = record && (await unlessDamagedBackup(() => repository.leaves(record)));
-    await this.#scanChanges(old === null);
+    await this.#scanChanges(old, old === null);
     const begun = await this.#resume();
     for (const list of this.#lists) {
       // This run reuses the base backup and the checkpoint, so both must have checked the list.
@@ -244,22 +246,30 @@ class BackupRun {
 
   // Scanning the snapshot for changes.
 
-  async #scanChanges(isFull: boolean): Promise<void> {
-    await inParallelRuns(this.#source.sizeBytes / grainBytes, async (first, count) => {
-      const states = await this.#source.look(first, count, isFull);
-      if (Buffer.compare(states, noStates.subarray(0, count)) === 0) return;
-      if (allSame.equals(states)) {
-        this.#filled.fill(0xff, first / 8, (first + count) / 8);
-        return;
+  async #scanChanges(old: Entries | null, isFull: boolean): Promise<void> {
+    const oldFilled = Iterator.from(old?.filled() ?? []);
+    let oldNext = oldFilled.next();
+    for await (const step of walkSnapshot(this.#source, isFull)) {
+      if ("states" in step) this.#noteStates(step.firstGrain, step.states);
+      // An unchanged stretch has data only in the leaves in which the base backup has.
+      for (; !oldNext.done && oldNext.value * fanOut < step.endGrain; oldNext = oldFilled.next()) {
+        if (!("state" in step) || step.state !== grainState.same) continue;
+        this.#filledIn(oldNext.value).fill(0xff);
+        this.#visited.push(oldNext.value);
       }
-      for (const [at, state] of states.entries()) {
-        if (state === grainState.empty) continue;
-        setBit(this.#filled, first + at);
-        if (state === grainState.same) continue;
-        this.#changed[Math.floor((first + at) / fanOut)]! += 1;
-        this.#totalBytes += grainBytes;
-      }
-    });
+    }
+  }
+
+  #noteStates(firstGrain: number, states: Uint8Array): void {
+    for (let at = 0; at < states.length; at += 1) {
+      if (states[at] === grainState.empty) continue;
+      const leaf = Math.floor((firstGrain + at) / fanOut);
+      if (this.#visited.at(-1) !== leaf) this.#visited.push(leaf);
+      setBit(this.#filled, firstGrain + at);
+      if (states[at] === grainState.same) continue;
+      this.#changed[leaf]! += 1;
+      this.#totalBytes += grainBytes;
+    }
   }
 
   // Checkpoints, for resuming after a crash.
@@ -276,8 +286,9 @@ class BackupRun {
     const { record } = begun;
     const leaves = await unlessDamagedBackup(() => repository.leaves(record));
     if (leaves === null || !(await this.#areReusable(leaves))) return null;
-    for (let index = 0; index < record.doneLeaves!; index += 1) {
-      this.#leaves.set(index, leaves.at(index));
+    const isDone = (index: number) => index < record.doneLeaves!;
+    for (const index of leaves.filled().filter(isDone)) this.#leaves.set(index, leaves.at(index));
+    for (const index of this.#visited.filter(isDone)) {
       this.#doneBytes += this.#changed[index]! * grainBytes;
     }
     return record;
@@ -285,11 +296,10 @@ class BackupRun {
 
   /** Reads the leaves of a checkpoint that the cache lacks, such as those of another brick. */
   async #areReusable(leaves: Entries): Promise<boolean> {
-    const indexes = Array.from({ length: leaves.count }, (_, index) => index);
     let areSound = true;
-    await inParallel(indexes, async (index) => {
+    await inParallel(leaves.filled(), async (index) => {
       const leaf = leaves.at(index);
-      if (isZero(leaf) || this.#deps.known.filledAt(leaf.place) !== undefined) return;
+      if (this.#deps.known.filledAt(leaf.place) !== undefined) return;
       if ((await this.#reusedPageAt(leaf)) === null) areSound = false;
     });
     return areSound;
@@ -307,15 +317,14 @@ class BackupRun {
   async #backupLeaves(from: number, old: Entries | null): Promise<void> {
     const { clock } = this.#deps;
     let savedMs = clock.nowMs();
-    for (let first = from; first < this.#leaves.count; first += leavesAtOnce) {
-      const count = Math.min(leavesAtOnce, this.#leaves.count - first);
-      const indexes = Array.from({ length: count }, (_, at) => first + at);
+    const due = this.#visited.filter((index) => index >= from);
+    for (const indexes of Map.groupBy(due, (index) => Math.floor(index / leavesAtOnce)).values()) {
       await inParallel(indexes, async (index) => {
         const oldEntry = old === null || index >= old.count ? null : old.at(index);
         this.#leaves.set(index, await this.#leaf(index, oldEntry));
       });
       if (clock.nowMs() - savedMs < saveEveryMs) continue;
-      await this.#save(first + count);
+      await this.#save(indexes.at(-1)! + 1);
       savedMs = clock.nowMs();
     }
   }
@@ -323,7 +332,6 @@ class BackupRun {
   /** Builds one leaf page of the hash tree. `old` is the base backup's page, or null if unknown. */
   async #leaf(index: number, old: Entry | null): Promise<Entry> {
     const filled = this.#filledIn(index);
-    if (filled.every((bits) => bits === 0)) return zeroEntry;
     if (old === null) return this.#storeLeaf(index, () => null);
     const isUnchanged = this.#changed[index] === 0;
     // An unchanged range that was all zeros still is, even if `filled` has bits set for it.
@@ -399,25 +407,16 @@ class BackupRun {
   /** Flushes all blocks, stores the inner pages of the tree, and returns the root's entry. */
   async #storeTree(): Promise<Entry> {
     await this.#blocks.flush();
-    let level = this.#leaves;
-    while (level.count > 1) {
-      const above = new Entries(Math.ceil(level.count / fanOut));
-      for (let index = 0; index < above.count; index += 1) {
-        above.set(index, await this.#storePage(level.page(index * fanOut)));
-      }
-      level = above;
-    }
+    const top = await this.#leaves.top((page) => this.#storePage(page));
     await this.#pages.flush();
-    return level.at(0);
+    return top;
   }
 
   /** Uploads again those of the backup's blocks and pages that `lists` schedule for pruning. */
   async #replaceDead(lists: readonly NamedList[]): Promise<void> {
     const dead = new DeadPlaces(lists);
-    const indexes = Array.from({ length: this.#leaves.count }, (_, index) => index);
-    await inParallel(indexes, async (index) => {
+    await inParallel(this.#leaves.filled(), async (index) => {
       const entry = this.#leaves.at(index);
-      if (isZero(entry)) return;
       const page = await this.#pageAt(entry);
       const isDead = (at: number) => page === null || dead.has("blocks", entryIn(page, at).place);
       const hasDead = Array.from({ length: fanOut }, (_, at) => at).some(isDead);
@@ -439,8 +438,6 @@ class BackupRun {
 }
 
 const zeroPage = pageOf([]);
-const noStates = new Uint8Array(grainsPerShardRun).fill(grainState.empty);
-const allSame = Buffer.alloc(grainsPerShardRun, grainState.same);
 
 /** Whether every bit of `a` is set in `b`. */
 function isWithin(a: Buffer, b: Buffer): boolean {

@@ -112,11 +112,8 @@ export class KnownBlocks {
     const leaves = await repository.leaves(record, (entry, page) => {
       higher.push(storedPage(entry, page));
     });
-    const unknown: Entry[] = [];
-    for (let index = 0; index < leaves.count; index += 1) {
-      const entry = leaves.at(index);
-      if (!isZero(entry) && this.filledAt(entry.place) === undefined) unknown.push(entry);
-    }
+    const filled = leaves.filled().map((index) => leaves.at(index));
+    const unknown = filled.filter(({ place }) => this.filledAt(place) === undefined);
     for (let at = 0; at < unknown.length; at += fanOut) {
       const entries = unknown.slice(at, at + fanOut);
       const pages = await repository.readPages(entries);

@@ -1,4 +1,3 @@
-import { grainsPerShardRun } from "../cluster/cluster-state.ts";
 import { KiB, MiB } from "../sizes.ts";
 import { decompressed, type Frame, readSeekTable, tableBytesMax } from "./pack.ts";
 import type { PackFolder } from "./pack-writer.ts";
@@ -176,16 +175,4 @@ export async function inParallel<Item>(
   const ended = await Promise.allSettled(workers);
   const failed = ended.find((result) => result.status === "rejected");
   if (failed !== undefined) throw failed.reason;
-}
-
-/** Like `inParallel`, for `grainCount` grains in the groups that `SnapshotSource.look` takes. */
-export function inParallelRuns(
-  grainCount: number,
-  act: (first: number, count: number) => Promise<void>,
-  countMax?: number,
-): Promise<void> {
-  const length = Math.ceil(grainCount / grainsPerShardRun);
-  const firsts = Array.from({ length }, (_, run) => run * grainsPerShardRun);
-  const actOn = (first: number) => act(first, Math.min(grainsPerShardRun, grainCount - first));
-  return inParallel(firsts, actOn, countMax);
 }

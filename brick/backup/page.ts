@@ -52,54 +52,72 @@ export function decodePlace(place: Buffer): Place {
   return { pack: place.toString("hex", 0, packIdBytes), slot: place.readUInt32BE(packIdBytes) };
 }
 
-/** An array of (hash, location) entries in compact form: 1 TiB needs 65,536 for its leaf pages. */
+/**
+ * One level of a tree: an array of entries, of which 1 TiB needs 65,536 for its leaf pages. It is
+ * kept as the pages above it, and only those that may list data exist.
+ */
 export class Entries {
   readonly count: number;
-  readonly #hashes: Buffer;
-  readonly #places: Buffer;
+  readonly #pages = new Map<number, Buffer>();
 
   constructor(count: number) {
     this.count = count;
-    this.#hashes = Buffer.alloc(count * hashBytes);
-    this.#places = Buffer.alloc(count * placeBytes);
   }
 
-  /** The result shares memory with this array, so a later `set` changes it. */
+  /** The result may share memory with this array, so a later `set` may change it. */
   at(index: number): Entry {
     assert(index >= 0 && index < this.count);
-    return {
-      hash: this.#hashes.subarray(index * hashBytes, (index + 1) * hashBytes),
-      place: this.#places.subarray(index * placeBytes, (index + 1) * placeBytes),
-    };
+    const page = this.#pages.get(Math.floor(index / fanOut));
+    return page === undefined ? zeroEntry : entryIn(page, index % fanOut);
   }
 
-  set(index: number, { hash, place }: Entry): void {
+  set(index: number, entry: Entry): void {
     assert(index >= 0 && index < this.count);
-    hash.copy(this.#hashes, index * hashBytes);
-    place.copy(this.#places, index * placeBytes);
-  }
-
-  /** Builds the page of the 256 entries from `index` on, padded with zeros. */
-  page(index: number): Buffer {
-    const page = Buffer.alloc(pageBytes);
-    this.#hashes.copy(page, 0, index * hashBytes, (index + fanOut) * hashBytes);
-    this.#places.copy(page, hashesBytes, index * placeBytes, (index + fanOut) * placeBytes);
-    return page;
+    const page = this.#pages.getOrInsertComputed(Math.floor(index / fanOut), () => pageOf([]));
+    setEntry(page, index % fanOut, entry);
   }
 
   /** Copies a page's entries to `index` and onward. Any beyond the array's end must be zeros. */
   setPage(index: number, page: Buffer): void {
-    const count = Math.min(fanOut, this.count - index);
-    page.copy(this.#hashes, index * hashBytes, 0, count * hashBytes);
-    page.copy(this.#places, index * placeBytes, hashesBytes, hashesBytes + count * placeBytes);
+    assert(index % fanOut === 0);
+    this.#pages.set(index / fanOut, Buffer.from(page));
+  }
+
+  /** The indexes of the entries that are not zeros, in ascending order. */
+  filled(): number[] {
+    return this.#sortedPages().flatMap(([number, page]) => {
+      const first = number * fanOut;
+      const indexes = Array.from({ length: Math.min(fanOut, this.count - first) }, (_, at) => at);
+      return indexes.filter((at) => !isZero(entryIn(page, at))).map((at) => first + at);
+    });
+  }
+
+  /** Builds the levels above this one, and returns the root. `entryOf` gets a copy of each page. */
+  async top(entryOf: (page: Buffer) => Entry | Promise<Entry>): Promise<Entry> {
+    if (this.count === 1) return this.at(0);
+    const above = new Entries(Math.ceil(this.count / fanOut));
+    for (const [number, page] of this.#sortedPages()) {
+      above.set(number, await entryOf(Buffer.from(page)));
+    }
+    return above.top(entryOf);
+  }
+
+  #sortedPages(): [number, Buffer][] {
+    return [...this.#pages].sort(([a], [b]) => a - b);
   }
 }
 
-/** Builds a page from these 256 entries. */
+/** Builds a page from up to 256 entries, padded with zeros. */
 export function pageOf(entries: readonly Entry[]): Buffer {
-  const page = new Entries(fanOut);
-  for (const [index, entry] of entries.entries()) page.set(index, entry);
-  return page.page(0);
+  const page = Buffer.alloc(pageBytes);
+  for (const [index, entry] of entries.entries()) setEntry(page, index, entry);
+  return page;
+}
+
+function setEntry(page: Buffer, index: number, { hash, place }: Entry): void {
+  assert(index < fanOut);
+  hash.copy(page, index * hashBytes);
+  place.copy(page, hashesBytes + index * placeBytes);
 }
 
 export function pageHash(page: Buffer): Buffer {

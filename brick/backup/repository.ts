@@ -12,7 +12,7 @@ import {
 } from "./backup-record.ts";
 import { fanOut, pageCounts } from "./digest.ts";
 import { inParallel, PackReader } from "./pack-reader.ts";
-import { decodePlace, Entries, type Entry, isZero, pageBytes, pageHash } from "./page.ts";
+import { decodePlace, Entries, type Entry, pageBytes, pageHash } from "./page.ts";
 import type { RecordCache } from "./record-cache.ts";
 import {
   decodeList,
@@ -310,9 +310,7 @@ export class Repository {
     level.set(0, topOf(record));
     for (const count of counts.slice(0, -1).reverse()) {
       const below = new Entries(count);
-      const filled = Array.from({ length: level.count }, (_, index) => index).filter(
-        (index) => !isZero(level.at(index)),
-      );
+      const filled = level.filled();
       for (let at = 0; at < filled.length; at += fanOut) {
         const some = filled.slice(at, at + fanOut);
         const entries = some.map((index) => level.at(index));

@@ -155,9 +155,9 @@ async function walkPages(
     if (!damaged.has(entry)) used.add("pages", entry.place);
   };
   const leaves = await repository.leaves(record, markPage, read);
-  for (let index = 0; index < leaves.count; index += 1) {
+  for (const index of leaves.filled()) {
     const entry = leaves.at(index);
-    if (!isZero(entry) && !used.has("pages", entry.place)) news.push(entry);
+    if (!used.has("pages", entry.place)) news.push(entry);
   }
   const groups = Array.from({ length: Math.ceil(news.length / pagesAtOnce) }, (_, at) =>
     news.slice(at * pagesAtOnce, (at + 1) * pagesAtOnce),

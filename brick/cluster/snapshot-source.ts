@@ -10,6 +10,12 @@ export const grainState = {
   changed: 2,
 } as const;
 
+/** Grains that are all empty, or all the same as in the older snapshot. */
+export interface Stretch {
+  readonly state: typeof grainState.empty | typeof grainState.same;
+  readonly endGrain: number;
+}
+
 /** The snapshot that a backup reads, with its changes since an older snapshot of the volume. */
 export interface SnapshotSource {
   readonly sizeBytes: number;
@@ -20,6 +26,11 @@ export interface SnapshotSource {
    * Rejects if the snapshot is unavailable.
    */
   look(firstGrain: number, count: number, isFull: boolean): Promise<Uint8Array>;
+  /**
+   * The stretch of whole groups that begins with the group at `firstGrain`, or null if that group
+   * needs a `look`. Its cost does not depend on the stretch's length.
+   */
+  stretchAt(firstGrain: number, isFull: boolean): Promise<Stretch | null>;
   /** The plaintext of each of these grains, 64 KiB each. */
   read(grains: readonly number[]): Promise<Buffer[]>;
 }

@@ -43,6 +43,7 @@ class RunnerScene extends BackupScene {
     const source = {
       sizeBytes: 2 ** 30,
       look: () => Promise.reject(new SnapshotFault("lost", "no brick has byte 0")),
+      stretchAt: () => Promise.resolve(null),
       read: () => Promise.resolve([]),
       confirm: () => Promise.resolve(true),
     };

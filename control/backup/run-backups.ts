@@ -416,6 +416,7 @@ function watched(source: OpenSnapshot, failed: (fault: SnapshotFault) => void): 
   return {
     sizeBytes: source.sizeBytes,
     look: (...asked) => watch(source.look(...asked)),
+    stretchAt: (...asked) => watch(source.stretchAt(...asked)),
     read: (grains) => watch(source.read(grains)),
     confirm: () => source.confirm(),
   };

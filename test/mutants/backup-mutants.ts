@@ -72,8 +72,8 @@ export const backupMutants: readonly Mutant[] = [
     {
       name: "a backup without a base reads unchanged empty space",
       file: "brick/backup/backup-run.ts",
-      text: "await this.#scanChanges(old === null);",
-      instead: "await this.#scanChanges(false);",
+      text: "await this.#scanChanges(old, old === null);",
+      instead: "await this.#scanChanges(old, false);",
       scenario: "a backup whose base is gone reads the volume's data, and none of its empty space",
     },
     {

@@ -1,3 +1,4 @@
+import { grainsPerShardRun, runOf } from "../../cluster/cluster-state.ts";
 import { grainState, type SnapshotSource } from "../../cluster/snapshot-source.ts";
 import type { Clock } from "../../platform/platform.ts";
 import { Prng } from "../../platform/prng.ts";
@@ -88,6 +89,16 @@ export class MemorySnapshot {
         if (!isFull && isUnchanged(first, count))
           return new Uint8Array(count).fill(grainState.same);
         return Uint8Array.from({ length: count }, (_, at) => stateOf(first + at, isFull));
+      },
+      stretchAt: async (first, isFull) => {
+        const isCompared = !isFull && older !== null && first * grainBytes < older.sizeBytes;
+        const sizeBytes = isCompared ? Math.min(older.sizeBytes, this.sizeBytes) : this.sizeBytes;
+        const next = [...this.grains.keys(), ...(isCompared ? older.grains.keys() : [])]
+          .filter((grain) => !isCompared || older.grains.get(grain) !== this.grains.get(grain))
+          .reduce((low, at) => (at >= first ? Math.min(low, at) : low), sizeBytes / grainBytes);
+        const endGrain = runOf(next) * grainsPerShardRun;
+        const state = isCompared ? grainState.same : grainState.empty;
+        return endGrain > first ? { state, endGrain } : null;
       },
       read: async (grains) => {
         readGrains.push(...grains);

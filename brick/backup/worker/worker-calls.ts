@@ -1,5 +1,5 @@
 import { type BirpcReturn, createBirpc } from "birpc";
-import type { BackupGrain } from "../../cluster/snapshot-source.ts";
+import type { BackupGrain, Stretch } from "../../cluster/snapshot-source.ts";
 import { StoreError, type StoreFault } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type {
@@ -54,6 +54,7 @@ export interface BrickCalls {
     count: number,
     isFull: boolean,
   ): Promise<Uint8Array>;
+  stretchAt(run: number, uuid: string, first: number, isFull: boolean): Promise<Stretch | null>;
   read(run: number, uuid: string, grains: readonly number[]): Promise<Buffer[]>;
   confirm(run: number): Promise<boolean>;
   report(run: number, report: BackupReport): void;

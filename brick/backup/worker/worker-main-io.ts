@@ -3,13 +3,12 @@ import { readFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { constants, setPriority } from "node:os";
 import { join } from "node:path";
-import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
 import type { SnapshotSource } from "../../cluster/snapshot-source.ts";
 import { cFunction } from "../../platform/linux/c-function.ts";
 import { openRealKv } from "../../platform/linux/kv-io.ts";
 import { realClock } from "../../platform/linux/platform-io.ts";
 import type { Kv } from "../../platform/platform.ts";
-import { grainBytes, MiB } from "../../sizes.ts";
+import { MiB } from "../../sizes.ts";
 import { openStore } from "../store/open-store-io.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRunDone, VolumeToBackUp } from "./backup-worker.ts";
@@ -55,27 +54,12 @@ cFunction("int prctl(int option, long value)")?.(setParentDeathSignal, constants
 // Ignore signals to the process group: only the brick stops this process.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1"]) process.on(signal, () => {});
 
-/** A sequential scan prefetches the change status of this many grains (4 GiB) in one call. */
-const lookAheadGrains = 64 * grainsPerShardRun;
-
 /** Returns a snapshot whose reads are forwarded to the brick. */
 function sourceFrom(number: number, uuid: string, sizeBytes: number): SnapshotSource {
-  let ahead: { first: number; isFull: boolean; states: Promise<Uint8Array> } | null = null;
   return {
     sizeBytes,
-    look: async (first, count, isFull) => {
-      if (count < grainsPerShardRun) return brick.look(number, uuid, first, count, isFull);
-      const begin = first - (first % lookAheadGrains);
-      if (ahead?.first !== begin || ahead.isFull !== isFull) {
-        const end = Math.min(sizeBytes / grainBytes, begin + lookAheadGrains);
-        ahead = {
-          first: begin,
-          isFull,
-          states: brick.look(number, uuid, begin, end - begin, isFull),
-        };
-      }
-      return (await ahead.states).subarray(first - begin, first - begin + count);
-    },
+    look: (...asked) => brick.look(number, uuid, ...asked),
+    stretchAt: (...asked) => brick.stretchAt(number, uuid, ...asked),
     read: (grains) => brick.read(number, uuid, grains),
   };
 }

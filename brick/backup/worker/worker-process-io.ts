@@ -6,7 +6,6 @@ import type { SnapshotSource, VolumeBackup } from "../../cluster/snapshot-source
 import { machineMemoryBytes } from "../../memory/machine-memory-io.ts";
 import type { Log } from "../../platform/log-levels.ts";
 import { MiB } from "../../sizes.ts";
-import { inParallelRuns } from "../pack-reader.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type { BackupRun, BackupRunDone, BackupWorker } from "./backup-worker.ts";
 import { type Place, placeKey, StoreTroubles } from "./store-troubles.ts";
@@ -32,7 +31,6 @@ const silentMsMax = 45_000;
 const hangMsMax = 5 * 60_000;
 /** More than a run's calls to a folder, so that a slow disk can still answer a probe. */
 const fileThreads = 16;
-const looksAtOnce = 8;
 const silentText = "its worker process is stuck, or gets no processor time";
 /** The place of the child that computes digests, which uses no store. */
 const noPlace: Place = { address: "", endpoint: "" };
@@ -180,7 +178,8 @@ export class WorkerProcess implements BackupWorker {
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });
     const calls = connect<WorkerCalls, BrickCalls>(started, {
-      look: (run, uuid, ...asked) => lookFar(this.#sourceOf(run, uuid), ...asked),
+      look: (run, uuid, ...asked) => this.#sourceOf(run, uuid).look(...asked),
+      stretchAt: (run, uuid, ...asked) => this.#sourceOf(run, uuid).stretchAt(...asked),
       read: (run, uuid, grains) => this.#sourceOf(run, uuid).read(grains),
       confirm: (run) => this.#runOf(run).confirm(),
       report: (run, report) => this.#runOf(run).report(report),
@@ -223,18 +222,4 @@ export class WorkerProcess implements BackupWorker {
   #sourceOf(number: number, uuid: string): SnapshotSource {
     return this.#runOf(number).volumes.find((volume) => volume.uuid === uuid)!.source;
   }
-}
-
-/** Gets the change status of many grains, by splitting the range into parallel map lookups. */
-async function lookFar(
-  source: SnapshotSource,
-  first: number,
-  count: number,
-  isFull: boolean,
-): Promise<Uint8Array> {
-  const states = new Uint8Array(count);
-  const look = async (at: number, runCount: number) =>
-    states.set(await source.look(first + at, runCount, isFull), at);
-  await inParallelRuns(count, look, looksAtOnce);
-  return states;
 }

@@ -21,6 +21,7 @@ const grain = Buffer.alloc(grainBytes, 7);
 const source: SnapshotSource = {
   sizeBytes: grainBytes,
   look: async () => Uint8Array.of(grainState.changed),
+  stretchAt: async () => null,
   read: async () => [grain],
 };
 

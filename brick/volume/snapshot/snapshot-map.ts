@@ -101,12 +101,12 @@ export class SnapshotMap {
   }
 
   /**
-   * The first of the runs that may have a grain in another `grainState`, or `end`. It asks each
-   * shard once at most.
+   * The first of the runs that may have a grain in another `grainState`, or `end`. With null,
+   * each shard may stay in a state of its own. It asks each shard once at most.
    */
   async skip(
     runs: { first: number; end: number },
-    state: number,
+    state: number | null,
     since: number,
     pace: Pace,
   ): Promise<number> {
@@ -115,7 +115,8 @@ export class SnapshotMap {
       const firstGrain = run * grainsPerShardRun;
       await this.changes({ firstGrain, grainCount: 1 }, since, pace);
       const stretch = this.#stretchAt(firstGrain, since);
-      end = Math.min(end, stretch?.state === state ? runOf(stretch.endGrain) : run);
+      const isSkipped = stretch !== undefined && (state === null || stretch.state === state);
+      end = Math.min(end, isSkipped ? runOf(stretch.endGrain) : run);
     }
     return Math.max(first, end);
   }

@@ -2,6 +2,7 @@ import { assert } from "../../assert.ts";
 import type { ChunkCache } from "../../chunk/chunk-cache.ts";
 import {
   type ClusterState,
+  grainsPerShardRun,
   keptVolume,
   runOf,
   type SnapshotVolume,
@@ -10,7 +11,7 @@ import {
 } from "../../cluster/cluster-state.ts";
 import type { ByteRange } from "../../cluster/records/loss-records.ts";
 import type { Bookmark } from "../../cluster/records/mirrors.ts";
-import { grainState, type SnapshotSource } from "../../cluster/snapshot-source.ts";
+import { grainState, type SnapshotSource, type Stretch } from "../../cluster/snapshot-source.ts";
 import type { CipherSource, VolumeCipher } from "../../crypt/volume-cipher.ts";
 import type { Extent } from "../../map/table/grain.ts";
 import { nextTurn, pauseFor } from "../../platform/pause.ts";
@@ -141,6 +142,23 @@ export class SnapshotReader implements SnapshotSource {
     const { since, end } = this.#compared;
     const runs = { first, end: end >= grainCount ? runCount : runOf(end) };
     return this.#map.skip(runs, grainState.same, since, this.#pace);
+  }
+
+  async stretchAt(firstGrain: number, isFull: boolean): Promise<Stretch | null> {
+    const first = runOf(firstGrain);
+    const upTo = (run: number, state: Stretch["state"]) => {
+      const endGrain = Math.min(run, runOf(this.sizeBytes / grainBytes)) * grainsPerShardRun;
+      return endGrain > firstGrain ? { state, endGrain } : null;
+    };
+    const isCompared = !isFull && firstGrain < this.#compared.end;
+    const same = isCompared ? upTo(await this.nextRun(first, false), grainState.same) : null;
+    if (same !== null) return same;
+    const end = await this.nextRun(first, true);
+    if (!isCompared || end === first) return upTo(end, grainState.empty);
+    // A primary that has restarted knows only that its runs are empty, and the others that theirs
+    // are unchanged. But a run that was trimmed must not take the unchanged ones behind it along.
+    const known = await this.#map.skip({ first, end }, null, this.#compared.since, this.#pace);
+    return upTo(known, grainState.empty);
   }
 
   /** With `onLost`, lost bytes read as zeros, and are reported to it. */

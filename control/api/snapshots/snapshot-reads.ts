@@ -1,4 +1,3 @@
-import { grainsPerShardRun } from "../../../brick/cluster/cluster-state.ts";
 import { grainState } from "../../../brick/cluster/snapshot-source.ts";
 import type { Clock } from "../../../brick/platform/platform.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
@@ -7,6 +6,7 @@ import {
   type SnapshotFaultCode,
 } from "../../../brick/volume/snapshot/snapshot-fault.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
+import { walkSnapshot } from "../../../brick/volume/snapshot/snapshot-walk.ts";
 import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
@@ -62,29 +62,27 @@ export function changedRanges(
 ) {
   return confirmed(reader, async () => {
     const endMs = clock.nowMs() + scanMsMax;
-    const endGrain = reader.sizeBytes / grainBytes;
+    const volumeBytes = reader.sizeBytes;
     const ranges: ChangedRange[] = [];
-    let grain = Math.floor(fromBytes / grainBytes);
-    while (grain < endGrain && ranges.length < rangesMax && clock.nowMs() < endMs) {
-      const runEnd = grain - (grain % grainsPerShardRun) + grainsPerShardRun;
-      const states = await reader.look(grain, Math.min(runEnd, endGrain) - grain);
-      for (const state of states) {
-        const hasData = state === grainState.changed;
-        if (hasData || (isCompared && state === grainState.empty)) {
-          addGrain(ranges, grain * grainBytes, hasData);
-        }
-        grain += 1;
-      }
+    const add = (state: number, firstGrain: number, endGrain: number) => {
+      const hasData = state === grainState.changed;
+      if (!hasData && !(isCompared && state === grainState.empty)) return;
+      const [offset, length] = [firstGrain * grainBytes, (endGrain - firstGrain) * grainBytes];
+      const last = ranges.at(-1);
+      if (last?.hasData === hasData && last.offset + last.length === offset) last.length += length;
+      else ranges.push({ offset, length, hasData });
+    };
+    for await (const step of walkSnapshot(reader, false, Math.floor(fromBytes / grainBytes))) {
+      const { firstGrain, endGrain } = step;
+      if ("state" in step) add(step.state, firstGrain, endGrain);
+      else
+        step.states.forEach((state, at) => void add(state, firstGrain + at, firstGrain + at + 1));
+      const next = endGrain * grainBytes;
+      const isFull = ranges.length >= rangesMax || clock.nowMs() >= endMs;
+      if (isFull && next < volumeBytes) return { volumeBytes, ranges, next };
     }
-    const next = grain < endGrain ? grain * grainBytes : undefined;
-    return { volumeBytes: reader.sizeBytes, ranges, next };
+    return { volumeBytes, ranges, next: undefined };
   });
-}
-
-function addGrain(ranges: ChangedRange[], offset: number, hasData: boolean): void {
-  const last = ranges.at(-1);
-  if (last?.hasData === hasData && last.offset + last.length === offset) last.length += grainBytes;
-  else ranges.push({ offset, length: grainBytes, hasData });
 }
 
 export function readRange(

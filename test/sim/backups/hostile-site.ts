@@ -109,6 +109,7 @@ export async function backUp(
     sizeBytes: 32 * MiB,
     look: async (first, count) =>
       Uint8Array.from({ length: count }, (_, at) => (grains[first + at] ? 2 : 0)),
+    stretchAt: async () => null,
     read: async (numbers) => numbers.map((grain) => grains[grain]!),
   });
   contents.set(digest, grains);

@@ -6,6 +6,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB, sectorBytes, TiB } from "../../../brick/sizes.ts";
 import { ChunkReader } from "../../../brick/volume/chunks/chunk-reader.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
+import { walkSnapshot } from "../../../brick/volume/snapshot/snapshot-walk.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { keepDoing, patiently, pause, workUntil } from "../engine/scene.ts";
 import { SimCluster, someSeeds, volumeName } from "../sim-cluster.ts";
@@ -283,6 +284,37 @@ test("the data and changes of a nearly empty 1 TiB volume are found with few req
   const look = async (isFull: boolean) => [...(await world.complete(reader.look(1024, 2, isFull)))];
   assert.deepEqual(await look(false), [grainState.same, grainState.same]);
   assert.deepEqual(await look(true), [grainState.changed, grainState.empty]);
+});
+
+test("a walk passes empty and unchanged TiB in few steps, also after a brick's restart", async () => {
+  const cluster = await create(7, 20 * TiB + MiB);
+  const { world } = cluster;
+  const write = (grain: number) =>
+    world.complete(cluster.volumeAt(1)!.write(grain * grainBytes, [Buffer.alloc(4096, 1)]));
+  const [kept, trimmed, changed, last] = [5, 3_000_000, 9_000_000, (20 * TiB) / grainBytes + 15];
+  for (const grain of [kept, trimmed, last]) await write(grain);
+  const older = await takeSnapshot(cluster, 1);
+  await write(changed);
+  await world.complete(cluster.volumeAt(1)!.unmap(trimmed * grainBytes, grainBytes));
+  const choice = { snapshot: await takeSnapshot(cluster, 2), volume: volumeUuid, older };
+  const statesIn = async (isFull: boolean, asked: readonly number[]) => {
+    const reader = cluster.node(1).volumes.openSnapshot(choice)!;
+    const steps = await world.complete(Array.fromAsync(walkSnapshot(reader, isFull)));
+    assert.ok(steps.length < 60, `${steps.length} steps`);
+    const ends = steps.map(({ endGrain }) => endGrain);
+    assert.deepEqual([0, ...ends], [...steps.map(({ firstGrain }) => firstGrain), last + 1]);
+    return asked.map((grain) => {
+      const step = steps.find(({ endGrain }) => grain < endGrain)!;
+      return "state" in step ? step.state : step.states[grain - step.firstGrain];
+    });
+  };
+  const { empty, same, changed: data } = grainState;
+  const all = [kept, trimmed, changed, last];
+  assert.deepEqual(await statesIn(true, all), [data, empty, data, data]);
+  assert.deepEqual(await statesIn(false, [...all, 5_000_000]), [same, empty, data, same, same]);
+  await cluster.reboot(2);
+  await cluster.settled();
+  assert.deepEqual(await statesIn(false, all), [same, empty, data, same]);
 });
 
 test("a scan of an empty snapshot lets the event loop run", async () => {
