@@ -62,3 +62,14 @@ test("the key is found in a recovery file, and in a file with only the key", () 
     assert.equal(recoveryKeyIn(text), bucket.identity);
   }
 });
+
+test("a recovery file may be retyped, quoted, or wrapped by a mail program", () => {
+  const clean = recoveryFileText("offsite", bucket, scriptHash);
+  for (const text of [
+    clean.replaceAll(/^[\w ]+:(?= )/gm, (label) => label.toUpperCase()),
+    clean.replaceAll(/^([\w ]+: +)(.+)/gm, '$1"$2"'),
+    clean.replace(/AGE-SECRET-KEY-1.{30}/, "\n$&\n"),
+  ]) {
+    assert.deepEqual(parseRecoveryFile(text), parseRecoveryFile(clean));
+  }
+});

@@ -1,4 +1,4 @@
-import { withoutInlineComments } from "./inline-comments.ts";
+import { bareValue } from "../bare-value.ts";
 import type { RepositoryAccess } from "./store/repository-access.ts";
 
 /**
@@ -81,12 +81,10 @@ function withoutEndisk(scriptHash: string): string[] {
 /** Parses a recovery file, for reading backups. Returns null if the text has no address line. */
 export function parseRecoveryFile(text: string): RepositoryAccess | null {
   const valueAfter = (label: string) => {
-    const start = `${label}:`;
-    const found = text.split("\n").map((line) => line.trim());
-    const own = found.filter((line) => line.startsWith(start));
-    const value = own.map((line) => line.slice(start.length).trim()).join("\n");
+    const line = new RegExp(`^[^\\S\\n]*${label.replaceAll(" ", "\\s")}\\s?:(.*)`, "gim");
+    const values = [...text.matchAll(line)].map(([, value]) => value!.trim());
     // A folder's name may look like a comment.
-    return value.startsWith("/") ? value : withoutInlineComments(value);
+    return values.map((value) => (value.startsWith("/") ? value : bareValue(value))).join("\n");
   };
   const address = valueAfter(lines.address);
   if (address === "") return null;
@@ -98,14 +96,14 @@ export function parseRecoveryFile(text: string): RepositoryAccess | null {
     accessKeyId: valueAfter(lines.accessKeyId),
     secretAccessKey: secret || valueAfter(accessTokenLine),
     ca: valueAfter(lines.ca),
-    // The key's line is so long that mail programs wrap it.
     identity: recoveryKeyIn(text) ?? "",
     // Reading handles both kinds of objects.
     isEncrypted: true,
   };
 }
 
-/** Finds a recovery key anywhere in the text, or returns null. */
+/** Finds a recovery key anywhere in the text, also one that a mail program has wrapped. */
 export function recoveryKeyIn(text: string): string | null {
-  return /\bAGE-SECRET-KEY-1[0-9A-Z]{58}\b/i.exec(text)?.[0].toUpperCase() ?? null;
+  const key = /\bAGE-\s*SECRET-\s*KEY-\s*1(?:\s*[0-9A-Z]){58}\b/i.exec(text)?.[0];
+  return key?.replaceAll(/\s/g, "").toUpperCase() ?? null;
 }

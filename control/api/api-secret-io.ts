@@ -1,4 +1,3 @@
-import { isUtf8 } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import {
   closeSync,
@@ -15,6 +14,7 @@ import { dirname, join } from "node:path";
 import { clusterSecretBytes } from "../../brick/crypt/cluster-secrets.ts";
 import { isForeign } from "../../brick/platform/linux/foreign-names-io.ts";
 import { readPlainFile } from "../../brick/platform/linux/plain-file-io.ts";
+import { readText } from "../input/read-text.ts";
 
 /** The file with the cluster secret: 64 hex digits that only its owner can read. */
 export const secretFileName = "cluster.secret";
@@ -104,10 +104,8 @@ export function readPrivateFile(
   return bytes && secretText(bytes, path);
 }
 
-/** The text of a file with secrets, without a byte order mark, and with LF as its line end. */
 export function secretText(bytes: Buffer, source: string): string {
-  if (!isUtf8(bytes) || bytes.includes(0)) {
-    throw new SecretFileError(`${source} is not UTF-8 text; if it is UTF-16, save it as UTF-8`);
-  }
-  return new TextDecoder().decode(bytes).replace(/\r\n?/g, "\n");
+  const { value, fault } = readText(bytes);
+  if (fault !== undefined) throw new SecretFileError(`${source} ${fault}`);
+  return value;
 }

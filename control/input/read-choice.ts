@@ -14,7 +14,7 @@ export function parseWithChoices<Value>(schema: z.ZodType<Value>, given: unknown
     const parent = keys.slice(0, -1).reduce((inner, key) => Object(inner)[key], whole as object);
     const text = Reflect.get(Object(parent), keys.at(-1)!);
     if (typeof text !== "string") continue;
-    const folded = text.trim().toLowerCase();
+    const folded = text.normalize("NFKC").trim().toLowerCase();
     const choice = values.find(
       (value) => typeof value === "string" && value.toLowerCase() === folded,
     );

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { backupDigitsForm, backupDigitsMin } from "../../brick/backup/backup-choice.ts";
+import { recoveryKeyIn } from "../../brick/backup/recovery-file.ts";
 import { deviceClasses } from "../../brick/cluster/brick-reports.ts";
 import { bytesPerSecondMin, iopsMin } from "../../brick/cluster/records/io-limits.ts";
 import { splitLabel } from "../../brick/cluster/records/labels.ts";
@@ -67,7 +68,7 @@ export const backupOrVolume = z
 /** The private age encryption key from a recovery file. Messages never show it. */
 export const recoveryKey = z
   .string()
-  .transform((text) => text.trim().toUpperCase())
+  .transform((text) => recoveryKeyIn(text) ?? text)
   .pipe(
     z
       .string()

@@ -76,7 +76,7 @@ export const operatorMutants: readonly Mutant[] = [
     },
     {
       name: "operator: a printed duration of two parts is refused",
-      file: "tools/endisk/command-line/time-options.ts",
+      file: "control/input/read-duration.ts",
       text: "parts.length === 0 ||",
       instead: "parts.length !== 1 ||",
       scenario: "printed durations parse back exactly, or to their printed precision if rounded",

@@ -1,4 +1,5 @@
-import { withoutInlineComments } from "../../../brick/backup/inline-comments.ts";
+import { readFileSync } from "node:fs";
+import { withoutInlineComments } from "../../../brick/bare-value.ts";
 import { readPrivateFile, secretText } from "../../../control/api/api-secret-io.ts";
 import { UsageError } from "../command-line/options.ts";
 import { credentialsIn, type S3Credentials } from "./s3-credentials.ts";
@@ -33,11 +34,11 @@ export function dependsOnOneServer(accessTokens: string): boolean {
   return servers.length === 1 || lines.includes("code 1+0");
 }
 
-/** Reads one secret, such as a URL or a password, from a private file or ("-") standard input. */
+/** Reads one secret, such as a URL or a password, without the white space around it. */
 export function readSecretLine(option: string, path: string): string {
   // A secret that was given in the place of its file must not be repeated in an error.
   if (path.includes("://")) throw new UsageError(`${option} takes a file that holds the URL`);
-  const line = readSecrets(option, path).replace(/\n+$/, "");
+  const line = readSecrets(option, path).trim();
   if (/^.+$/.test(line)) return line;
   throw new UsageError(`${option} ${path} must have exactly one line`);
 }
@@ -48,4 +49,9 @@ export function readSecrets(option: string, path: string): string {
     path === "-" ? secretText(readStandardInput(), "standard input") : readPrivateFile(path);
   if (text === null) throw new UsageError(`${option} ${path} does not exist`);
   return text;
+}
+
+/** Reads a file that others may read too, such as a certificate. */
+export function readTextFile(option: string, path: string): string {
+  return secretText(path === "-" ? readStandardInput() : readFileSync(path), `${option} ${path}`);
 }

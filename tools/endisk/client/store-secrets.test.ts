@@ -48,6 +48,7 @@ test("however an editor saves a secret, it is read the same, or the error names 
     for (const end of ["\r\n", "\r"]) {
       assert.deepEqual(saved(`\ufeff${clean.replaceAll("\n", end)}`), expected);
     }
+    assert.deepEqual(saved(`\n ${clean.replaceAll("\n", " \n")}\n`), expected);
     for (const bytes of [clean, `\ufeff${clean}`].map((it) => Buffer.from(it, "utf16le"))) {
       assert.throws(() => saved(bytes), /UTF-16/);
       assert.throws(() => saved(bytes.swap16()), /UTF-16/);

@@ -29,3 +29,28 @@ test("every key is an option of `endisk brick`, and every option to repeat is a 
     assert.ok(option.name() in configurationKeys, option.name());
   }
 });
+
+test("the file means the same however an editor or a person writes it", () => {
+  const expected = { masterKeyFile: "/etc/a#1 b", peer: ["a:1", "b:2"] };
+  const clean = "# ours\n[/srv/a]\nmaster-key-file = /etc/a#1 b\npeer = a:1 b:2\n";
+  for (const text of [
+    clean,
+    `\ufeff${clean.replaceAll("\n", "\r")}`,
+    `; caf\ufffd\n${clean.replaceAll("\n", " \t# why\r\n")}`,
+    `[ "/srv/a" ]\nMaster_Key_File="/etc/a#1 b" ; why\nPEER = "a:1", 'b:2',`,
+  ]) {
+    assert.deepEqual(read(text), expected, text);
+  }
+  assert.deepEqual(read("index = '/srv/a #1'"), { index: "/srv/a #1" });
+  assert.throws(() => read('index = "/srv/a'), /line 1: the quotes of index do not match/);
+  assert.throws(() => read("index = # none"), /KEY = /);
+  assert.throws(() => read(Buffer.from(clean, "utf16le").toString()), /F is not UTF-8.*UTF-16/);
+});
+
+test("a section that misses the brick's folder only by case is refused by name", () => {
+  assert.throws(
+    () => read("[/srv/A]\nmemory = 1GiB"),
+    /\[\/srv\/A\] does not exist: write \[\/srv\/a\]/,
+  );
+  assert.deepEqual(read("[/tmp]\nmemory = 1GiB", "/TMP"), {});
+});

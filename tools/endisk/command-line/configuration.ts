@@ -1,4 +1,7 @@
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import { bareValue } from "../../../brick/bare-value.ts";
+import { readText } from "../../../control/input/read-text.ts";
 import { UsageError } from "./options.ts";
 
 /**
@@ -13,7 +16,7 @@ import { UsageError } from "./options.ts";
 
 export const configurationPath = "/etc/endisk/endisk.conf";
 
-/** The keys, and whether each takes one value or a list that is separated by blanks. */
+/** The keys, and whether each takes one value or a list that is separated by blanks or commas. */
 export const configurationKeys: Readonly<Record<string, "one" | "list">> = {
   memory: "one",
   "master-key-file": "one",
@@ -37,34 +40,68 @@ export const configurationKeys: Readonly<Record<string, "one" | "list">> = {
 
 type Values = Record<string, string | string[]>;
 
+export interface ConfigurationFile {
+  readonly path: string;
+  /** Decoded leniently, so that a comment in another encoding stops no brick. */
+  readonly text: string;
+}
+
 /**
- * The options that the `text` of the file at `path` gives the brick in `folder`, named as Commander
- * names them. Values are not checked here.
- * @throws UsageError with the number of the first wrong line, in any section.
+ * The options that the file gives the brick in `folder`, named as Commander names them. Values are
+ * not checked here.
+ * @throws UsageError for the first wrong line, in any section, or for a misspelled section.
  */
-export function configuredOptions(file: { path: string; text: string }, folder: string): Values {
+export function configuredOptions(file: ConfigurationFile, folder: string): Values {
+  const { common, sections } = parseConfiguration(file);
+  const own = resolve(folder);
+  // An ignored section could leave the brick without its master key. But one for an absent folder
+  // must not stop the other bricks: its disk may have failed. `endisk doctor` warns of those.
+  const isMisspelled = (name: string) =>
+    name !== own && name.toLowerCase() === own.toLowerCase() && !existsSync(name);
+  const misspelled = sections.keys().find(isMisspelled);
+  if (misspelled !== undefined) {
+    throw new UsageError(
+      `${file.path}: the folder of [${misspelled}] does not exist: write [${own}]`,
+    );
+  }
+  return { ...common, ...sections.get(own) };
+}
+
+/** `sections` are keyed by their folders. */
+export function parseConfiguration(file: ConfigurationFile) {
+  const { value: text, fault } = readText(Buffer.from(file.text));
+  if (fault !== undefined) throw new UsageError(`${file.path} ${fault}`);
   const common: Values = {};
   const sections = new Map<string, Values>();
   let values = common;
-  for (const [index, untrimmed] of file.text.split("\n").entries()) {
+  for (const [index, untrimmed] of text.split("\n").entries()) {
     const line = untrimmed.trim();
-    if (line === "" || line.startsWith("#")) continue;
+    if (/^(?:[#;]|$)/.test(line)) continue;
     const wrong = (why: string) => new UsageError(`${file.path}, line ${index + 1}: ${why}`);
-    const section = /^\[(\/.*)\]$/.exec(line)?.[1];
+    const section = /^\[\s*(["']?)(\/.*?)\1\s*\]\s*(?:[#;].*)?$/.exec(line)?.[2];
     if (section !== undefined) {
       if (sections.has(resolve(section))) throw wrong(`${line} is there twice`);
       values = {};
       sections.set(resolve(section), values);
       continue;
     }
-    const [, key, value] = /^(\S+?)\s*=\s*(.+)$/.exec(line) ?? [];
-    if (key === undefined || value === undefined) throw wrong("write KEY = VALUE, or [/FOLDER]");
+    const [, givenKey, rest = ""] = /^([^\s=]+)\s*=\s*(?![\s#;])(.+)$/.exec(line) ?? [];
+    const value = bareValue(rest);
+    if (givenKey === undefined || value === "") throw wrong("write KEY = VALUE, or [/FOLDER]");
+    const key = givenKey.toLowerCase().replaceAll("_", "-");
     if (!Object.hasOwn(configurationKeys, key)) {
-      throw wrong(`"${key}" is none of ${Object.keys(configurationKeys).join(", ")}`);
+      throw wrong(`"${givenKey}" is none of ${Object.keys(configurationKeys).join(", ")}`);
     }
     const name = key.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase());
     if (name in values) throw wrong(`${key} is there twice`);
-    values[name] = configurationKeys[key] === "list" ? value.split(/\s+/) : value;
+    const isList = configurationKeys[key] === "list";
+    if (!isList && /^["']/.test(value)) throw wrong(`the quotes of ${key} do not match`);
+    values[name] = isList
+      ? value
+          .split(/[\s,]+/)
+          .filter(Boolean)
+          .map(bareValue)
+      : value;
   }
-  return { ...common, ...sections.get(resolve(folder)) };
+  return { common, sections };
 }

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { z } from "zod";
 import { multipathConfigPath } from "../../../control/api/hosts/multipath-config.ts";
 import type { Offer } from "../../csi/server-io.ts";
-import { parseOption, parseOptional } from "../command-line/options.ts";
+import { isWord, parseOption, parseOptional } from "../command-line/options.ts";
 import { sayLine } from "../command-line/output-io.ts";
 import { durationSchema } from "../command-line/time-options.ts";
 import { saveCompiledCode } from "../runtime/compiled-code-io.js";
@@ -119,7 +119,7 @@ function addNode(csi: Command): void {
       const name = parseOption("--node-name", options.nodeName, nodeNameSchema);
       const stateFolder = parseOption("--state", options.state, folderSchema);
       const kubeletFolder = parseOptional("--kubelet-dir", options.kubeletDir, folderSchema);
-      const period = options.trimEvery === "off" ? undefined : options.trimEvery;
+      const period = isWord(options.trimEvery, "off") ? undefined : options.trimEvery;
       const trimEveryMs = parseOptional("--trim-every", period, trimEverySchema);
       const programPath = parseOption("--program-path", options.programPath, programPathSchema);
       const multipathFolder = parseOption("--multipath-dir", options.multipathDir, folderSchema);

@@ -1,10 +1,11 @@
 import type { Command } from "commander";
 import { exitCode } from "../../exit-codes.ts";
 import { installedBricks } from "../../linux/installed-bricks-io.ts";
-import { configurationPath } from "../command-line/configuration.ts";
+import { textAt } from "../../linux/optional-files-io.ts";
+import { configurationPath, parseConfiguration } from "../command-line/configuration.ts";
 import { withExamples } from "../command-line/help.ts";
 import { UsageError } from "../command-line/options.ts";
-import { error, type Finding, verdictText } from "../doctor/findings.ts";
+import { error, type Finding, verdictText, warning } from "../doctor/findings.ts";
 import { print } from "./admin.ts";
 import { configuredBrickOptions } from "./bricks/brick.ts";
 
@@ -17,7 +18,9 @@ export function addDoctor(endisk: Command): void {
     .action(async (given: string[], options: { host?: true; json?: boolean }) => {
       const { examine, foldersToExamine } = await import("../doctor/examine-io.ts");
       const findings = await examine(foldersToExamine(given), options.host);
-      findings.push(...installedBricks().flatMap(examineOptions));
+      const bricks = installedBricks();
+      const faults = bricks.flatMap(examineOptions);
+      findings.push(...(faults.length > 0 || bricks.length === 0 ? faults : idleSections(bricks)));
       print(options, { findings }, () => verdictText(findings));
       const isIll = findings.some(({ severity }) => severity === "error");
       if (isIll) process.exitCode = exitCode.unhealthy;
@@ -41,4 +44,17 @@ function examineOptions(data: string): Finding[] {
     const text = `the brick in ${data} cannot start: ${(cause as Error).message}`;
     return [error("options", text, `editor ${configurationPath}`)];
   }
+}
+
+/** A section that names no brick has no effect, and may be meant for one. */
+function idleSections(bricks: readonly string[]): Finding[] {
+  const { sections } = parseConfiguration({
+    path: configurationPath,
+    text: textAt(configurationPath),
+  });
+  const idle = [...sections.keys()].filter((folder) => !bricks.includes(folder));
+  return idle.map((folder) => {
+    const text = `the section [${folder}] has no effect: the bricks are in ${bricks.join(", ")}`;
+    return warning("options", text, `editor ${configurationPath}`);
+  });
 }

@@ -1,4 +1,3 @@
-import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { z } from "zod";
 import { exactDurationText } from "../../../brick/metrics/duration-text.ts";
@@ -10,7 +9,7 @@ import {
   receiverName,
 } from "../../../control/state/receivers/receiver-commands.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { readSecretLine } from "../client/store-secrets-io.ts";
+import { readSecretLine, readTextFile } from "../client/store-secrets-io.ts";
 import { withExamples } from "../command-line/help.ts";
 import {
   parseOption,
@@ -72,7 +71,7 @@ async function add(given: string, options: AddOptions): Promise<void> {
   const input = {
     name,
     afterSeconds: parseOptional("--after", options.after, afterSchema) ?? undefined,
-    ca: caFile === undefined ? undefined : readFileSync(caFile, "utf8"),
+    ca: caFile === undefined ? undefined : readTextFile("--ca-file", caFile),
     ...(smtp === undefined ? webInput(options) : mailInput(options)),
   };
   const text = `receiver ${name} is added; try it with \`endisk notify test ${name}\``;

@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { keysFolder } from "../../../brick/crypt/key-file.ts";
 import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
 import { openPlainFile, readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
+import { readText } from "../../../control/input/read-text.ts";
 import { syncFolder, writeDurably } from "../../linux/durable-files-io.ts";
 
 /** Reads, replaces and removes files with keys. Each change is atomic, and durable on return. */
@@ -23,11 +24,11 @@ export function hasDataKeys(storeFolder: string): boolean {
   return isThere && fs.readdirSync(folder).some((name) => name.endsWith(".key"));
 }
 
-/** Accepts 32 raw bytes, or 64 hex digits with an optional line end; else returns null. */
+/** Accepts 32 raw bytes, or 64 hex digits with white space around them; else returns null. */
 export function parseMasterKey(content: Buffer): Buffer | null {
   if (content.length === masterKeyBytes) return content;
-  const text = content.toString("latin1");
-  return /^[0-9a-fA-F]{64}\r?\n?$/.test(text) ? Buffer.from(text.slice(0, 64), "hex") : null;
+  const text = readText(content).value?.trim() ?? "";
+  return /^[0-9a-f]{64}$/i.test(text) ? Buffer.from(text, "hex") : null;
 }
 
 /** Null removes the file. */

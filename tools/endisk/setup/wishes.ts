@@ -5,6 +5,7 @@ import { configuredOptions } from "../command-line/configuration.ts";
 import {
   capacitySchema,
   deviceClassSchema,
+  isWord,
   parseOption,
   parseOptional,
   reachedAddressSchema,
@@ -86,7 +87,7 @@ export function refuseOverridden(
       (value: string) => capacitySchema.safeParse(value).data === capacityBytes,
     ],
     ["domain", "domain", (value: string) => value === domain],
-    ["deviceClass", "deviceClass", (value: string) => value === deviceClass],
+    ["deviceClass", "deviceClass", (value: string) => isWord(value, deviceClass ?? "")],
   ] as const;
   for (const [option, key, agrees] of overridingKeys) {
     const [given, value] = [options[option], configured[key]?.toString()];

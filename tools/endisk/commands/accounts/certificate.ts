@@ -1,6 +1,6 @@
-import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { Certificate } from "../../../../control/api/resources/cluster-resources.ts";
+import { readTextFile } from "../../client/store-secrets-io.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { UsageError } from "../../command-line/options.ts";
 import { resourceText } from "../../command-line/resource-table.ts";
@@ -44,7 +44,7 @@ export function addCertificate(endisk: Command): void {
 
 function textOf(option: string, file: string | undefined): string {
   if (file === undefined) throw new UsageError(`${option} FILE is missing`);
-  return readFileSync(file, "utf8");
+  return readTextFile(option, file);
 }
 
 export function certificateText(certificate: Certificate): string {

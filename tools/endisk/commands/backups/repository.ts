@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { z } from "zod";
 import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
@@ -20,6 +20,7 @@ import {
   dependsOnOneServer,
   readAccessTokens,
   readCredentials,
+  readTextFile,
 } from "../../client/store-secrets-io.ts";
 import {
   brickNumberSchema,
@@ -211,7 +212,7 @@ async function create(given: string, options: CreateOptions): Promise<void> {
 }
 
 function readCa(path: string): string {
-  const ca = storeCa.safeParse(readFileSync(path, "utf8") || "empty");
+  const ca = storeCa.safeParse(readTextFile("--ca-file", path) || "empty");
   if (ca.success) return ca.data;
   throw new UsageError(`--ca-file ${path} ${ca.error.issues[0]!.message}`);
 }

@@ -155,6 +155,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
   const capacityBytes = parseOptional("--capacity", given.capacity, capacitySchema);
   const bootstrap = bootstrapOf(given);
   const logLevel = parseOption("--log-level", given.logLevel ?? "info", logLevelSchema);
+  const isMemoryGiven = given.memory !== undefined;
   const budget = memoryOption(given.memory, () => capacityBytes ?? expectedCapacityBytes(data, 1));
   return {
     dataFolder: data,
@@ -166,7 +167,7 @@ export function brickOptions(given: BrickCommandOptions): BrickOptions {
     proxy: reverseProxyOf(given),
     site: sitePortOf(given),
     capacityBytes,
-    memoryBytes: bootstrap ? budgetInContainer(budget, given.memory !== undefined) : budget,
+    memoryBytes: bootstrap || isMemoryGiven ? budgetInContainer(budget, isMemoryGiven) : budget,
     domain: parseOptional("--domain", given.domain, failureDomain),
     deviceClass: parseOptional("--device-class", given.deviceClass, deviceClassSchema),
     ...(given.machine !== undefined && {

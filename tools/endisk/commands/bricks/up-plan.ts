@@ -3,6 +3,7 @@ import { join, resolve } from "node:path";
 import type { LogLevel } from "../../../../brick/platform/log-levels.ts";
 import { type Address, addressText, isWildcard } from "../../../../brick/rpc/address.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
+import { budgetInContainer } from "../../bootstrap/container-io.ts";
 import { brickNumbersUnder, bricksUnder } from "../../client/find-cluster-io.ts";
 import {
   brickCountSchema,
@@ -114,7 +115,7 @@ export function upPlan(given: UpCommandOptions): UpPlan {
     listen,
     site,
     capacityBytes,
-    memoryBytes: memoryOption(given.memory, brickBytes),
+    memoryBytes: budgetInContainer(memoryOption(given.memory, brickBytes), true),
     volumes: specs.map((spec) => volumeSpecOption("--volume", spec, sayNote)),
     isDefaultVolume: given.volume === undefined,
     encrypt: given.encrypt === true,

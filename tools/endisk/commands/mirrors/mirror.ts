@@ -6,7 +6,13 @@ import { pendingAdvice } from "../../../../control/health/mirrors/mirror-problem
 import { mirrorName } from "../../../../control/state/mirrors/mirror-schema.ts";
 import { demotionPrefix, siteName, volumeName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
-import { parseOption, parseOptional, rateSchema, UsageError } from "../../command-line/options.ts";
+import {
+  isWord,
+  parseOption,
+  parseOptional,
+  rateSchema,
+  UsageError,
+} from "../../command-line/options.ts";
 import { sayNote } from "../../command-line/output-io.ts";
 import { showProgress } from "../../command-line/screen-io.ts";
 import { durationSchema } from "../../command-line/time-options.ts";
@@ -154,11 +160,11 @@ function settingsOf(options: Options) {
     parseOptional(...given) ?? undefined;
   return {
     mode: parse("--mode", mode, mirrorOptions.shape.mode),
-    bytesPerSecondMax: rate === "off" ? 0 : parse("--rate", rate, rateSchema),
+    bytesPerSecondMax: isWord(rate, "off") ? 0 : parse("--rate", rate, rateSchema),
     everySeconds: parse("--every", every, seconds),
     timeoutSeconds: parse("--timeout", timeout, seconds),
     strict,
-    rpoSeconds: rpo === "auto" ? 0 : parse("--rpo", rpo, seconds),
+    rpoSeconds: isWord(rpo, "auto") ? 0 : parse("--rpo", rpo, seconds),
     fec: parse("--fec", fec, fecSchema),
     remoteSync: remoteSync === false ? [] : volumesOf("--remote-sync", remoteSync),
   };

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { parseAddress } from "../../../../brick/rpc/address.ts";
@@ -7,10 +7,11 @@ import { isLoopback } from "../../../../control/state/hosts/access.ts";
 import { projectName, siteName, volumeName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { NewFile } from "../../../linux/held-name-io.ts";
-import { readStandardInput } from "../../client/standard-input-io.ts";
+import { readTextFile } from "../../client/store-secrets-io.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { withExamples } from "../../command-line/help.ts";
 import {
+  isWord,
   parseOption,
   parseOptional,
   reachedAddressSchema,
@@ -88,8 +89,7 @@ async function writeToken(options: TokenOptions): Promise<void> {
 async function add(given: string, options: AdminOptions & { tokenFile?: string }): Promise<void> {
   const name = parseOption("NAME", given, siteName);
   if (options.tokenFile === undefined) throw new UsageError("--token-file FILE is missing");
-  const { tokenFile } = options;
-  const token = (tokenFile === "-" ? readStandardInput() : readFileSync(tokenFile)).toString();
+  const token = readTextFile("--token-file", options.tokenFile);
   const site = await ask(options, "POST /v1/sites", { name, token });
   const where = site.addresses.join(", ");
   print(options, site, () => `paired with site ${name} at ${where}; the token is worthless now`);
@@ -120,7 +120,9 @@ async function set(given: string, options: SetOptions): Promise<void> {
   const changes = {
     to: parseOptional("--name", options.name, siteName) ?? undefined,
     addresses: options.address?.map((text) => parseOption("--address", text, reachedAddressSchema)),
-    quotaBytes: quota === "none" ? 0 : (parseOptional("--quota", quota, sizeSchema) ?? undefined),
+    quotaBytes: isWord(quota, "none")
+      ? 0
+      : (parseOptional("--quota", quota, sizeSchema) ?? undefined),
     mayTakeOver: options.takeover,
     projects:
       project === false ? [] : project?.map((name) => parseOption("--project", name, projectName)),
