@@ -102,7 +102,7 @@ export const problemTable = {
     "warning",
     "A repository has later backups of this cluster that it does not know.",
   ],
-  backup_skipped: ["warning", "A schedule cannot back up encrypted volumes to its repository."],
+  backup_skipped: ["warning", "A schedule skips volumes that are encrypted or too large."],
   schedule_missing: ["warning", "Volumes lack the schedule that their labels demand."],
   backup_missing: ["info", "Some volumes have neither a recent backup nor a backup schedule."],
   backups_damaged: ["warning", "A check of a repository found damaged backups."],

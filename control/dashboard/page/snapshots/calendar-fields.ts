@@ -22,7 +22,7 @@ export function CalendarFields({ timing, otherwise, onChange }: CalendarFieldsPr
   const { calendar = "", timeZone = ownTimeZone } = timing;
   const field = (label: string, key: keyof Timing, value: string, choices: readonly string[]) =>
     html`<div><label for=${id + key}>${label}</label>
-      <input id=${id + key} class="field" autocomplete="off" spellcheck=${false} value=${value}
+      <input id=${id + key} name=${key} class="field" autocomplete="off" spellcheck=${false} value=${value}
         list=${`${id}${key}-choices`} aria-describedby=${id} required=${otherwise === undefined}
         onInput=${(event: Event) => onChange({ calendar, timeZone, [key]: typed(event) })} />
       <datalist id=${`${id}${key}-choices`}>${choices.map((choice) => html`<option value=${choice} />`)}</datalist></div>`;

@@ -1,8 +1,8 @@
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { html } from "../parts/html.ts";
-import { refusalNotice } from "../parts/notice.ts";
 import { problemMark } from "../parts/problems.ts";
+import { refusalNotice } from "../parts/refusal.ts";
 import { dateTimeText } from "../text/date-time.ts";
 import { backupScheduleText } from "./keep-rules.ts";
 
