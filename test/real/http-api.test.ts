@@ -202,6 +202,7 @@ const calls: readonly (readonly [
   ["POST /v1/bricks/{number}/remove", { number: 3 }, 409],
   ["POST /v1/join-tokens", { minutes: 5 }],
   ["POST /v1/bricks/{number}/upgrade", { number: 3 }],
+  ["POST /v1/bricks/{number}/restart", { number: 3, boot: 0 }],
   ["POST /v1/upgrade/finish", {}],
   ["GET /v1/secret", {}],
   ["GET /v1/secret/recovery-key", {}],

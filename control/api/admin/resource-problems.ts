@@ -26,6 +26,7 @@ const ofVolume = ({ uuid }: Pick<Volume, "uuid">) => ({ volumes: [uuid] });
 /** By the id of the resource's schema. */
 export const resourceKinds: Readonly<Record<string, Kind>> = {
   Volume: { keysOf: ofVolume },
+  VolumeWithDetails: { keysOf: ofVolume },
   DeletedVolume: { keysOf: ofVolume },
   Brick: { keysOf: ({ number }: Brick) => ({ bricks: [number] }) },
   Snapshot: { keysOf: ({ id }: Snapshot) => ({ snapshots: [id] }), isOfState: true },

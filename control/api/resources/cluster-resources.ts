@@ -316,7 +316,10 @@ export const volume = z
         .optional(),
       "what it was cloned or restored from, as far as that still exists",
     ),
-    servedBy: about(brickNumber.optional(), "absent while no host uses it"),
+    servedBy: about(
+      brickNumber.optional(),
+      "its gateway, which may stay after the last host has left",
+    ),
     access: about(
       z.enum(["everyone", "loopback", "named", "nobody"]),
       "everyone: without authentication; loopback: root and the brick's user, at portals on loopback",

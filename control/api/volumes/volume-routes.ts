@@ -41,6 +41,7 @@ import {
 } from "./volume-changes.ts";
 import { createEquippedVolume } from "./volume-creation.ts";
 import { deleteVolume, destroyVolume, undeleteVolume } from "./volume-deletion.ts";
+import { showWithDetails, volumeWithDetails } from "./volume-details.ts";
 import { forgetHost } from "./volume-holders.ts";
 
 const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volumeBytesMax}`);
@@ -156,13 +157,13 @@ export const volumeRoutes = {
     }),
   }),
   "GET /v1/volumes/{name}": route({
-    summary: "Show a volume",
+    summary: "Show a volume, with its sessions, snapshots, schedules and backups",
     role: "viewer",
     forProjects: true,
     commands: ["volume show"],
     input: z.object({ name }),
-    reply: volume,
-    act: (admin, { name }) => admin.showVolume(name),
+    reply: volumeWithDetails,
+    act: (admin, { name }) => showWithDetails(admin, name),
   }),
   "GET /v1/volumes/{name}/history": route({
     summary: "Show the traffic of a volume in the last 15 minutes",

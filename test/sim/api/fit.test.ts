@@ -39,6 +39,7 @@ const table: Partial<Record<RouteName, object[] | string>> = {
   "POST /v1/bricks/{number}/remove": "it is drained or lost, and a refusal brings no disk back",
   "POST /v1/bricks/{number}/use": "it adds space",
   "POST /v1/bricks/{number}/upgrade": "a restart copies nothing",
+  "POST /v1/bricks/{number}/restart": "a restart copies nothing",
 };
 
 /** An empty cluster whose repository answers one read after the other, each in `readMs`. */

@@ -257,7 +257,7 @@ export function volumesText(volumes: readonly Volume[], tableOf = resourceTable)
     ...(hasPins ? [pinWord(volume)] : []),
     ...(hasMirrors ? [volume.mirror ? `${volume.mirror.name}, ${volume.mirror.role}` : "-"] : []),
     volume.encrypted ? "yes" : "no",
-    volume.servedBy === undefined ? "-" : `brick ${volume.servedBy}`,
+    attachedWord(volume),
     accessWord(volume),
     volume.target,
   ]);
@@ -268,6 +268,11 @@ export function volumesText(volumes: readonly Volume[], tableOf = resourceTable)
   if (hasClaims) heads.splice(1, 0, "claim");
   if (hasMirrors) heads.push("mirror");
   return tableOf([...heads, "encrypted", "attached", "access", "target"], rows, volumes);
+}
+
+function attachedWord({ connected }: Volume): string {
+  const hostCount = new Set(connected.map(({ host }) => host)).size;
+  return hostCount === 0 ? "no" : counted(hostCount, "host");
 }
 
 function codeWord({ code, compress }: Volume): string {
