@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { cpSync, existsSync, globSync, mkdtempSync, rmSync, truncateSync } from "node:fs";
+import { cpSync, existsSync, globSync, mkdirSync, mkdtempSync, rmSync, truncateSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -49,6 +49,7 @@ async function assertServes(program: string): Promise<void> {
     const script = /"(page\/\w+\/main\.ts)"/.exec(page)![1];
     assert.match(await (await fetch(`http://${cluster.api(1)}/${script}`)).text(), /Volumes/);
     const [away, recovery] = ["away", "recovery.txt"].map((name) => join(cluster.folder, name));
+    mkdirSync(away!);
     await cluster.endisk(
       "repository",
       "create",
