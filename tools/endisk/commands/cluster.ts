@@ -33,9 +33,7 @@ function settingsText(settings: Settings): string {
 }
 
 export function addCluster(endisk: Command): void {
-  const cluster = endisk
-    .command("cluster")
-    .description("Show or change the settings of the whole cluster");
+  const cluster = endisk.command("cluster");
   withClusterOptions(cluster.command("show").description("Show the cluster's settings")).action(
     (options: AdminOptions) => askAndPrint(options, "GET /v1/settings", {}, settingsText),
   );

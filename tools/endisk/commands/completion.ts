@@ -33,7 +33,6 @@ Add one of these lines to the file that your shell reads when it starts:
 export function addCompletion(endisk: Command): void {
   endisk
     .command("completion <SHELL>")
-    .description(`Print a script with which a shell completes commands: ${shells.join(", ")}`)
     .addHelpText("after", help)
     .action((given: string) => {
       const shell = shellOf(given);

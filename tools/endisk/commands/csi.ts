@@ -61,9 +61,7 @@ const programPathSchema = z
 const trimEverySchema = durationSchema.refine((ms) => ms >= 1000, "is less than 1s; or write off");
 
 export function addCsi(endisk: Command): void {
-  const csi = endisk
-    .command("csi")
-    .description("Run the CSI driver for Kubernetes; the Helm chart starts both parts");
+  const csi = endisk.command("csi");
   addNode(csi);
   withDriverOptions(csi.command("controller"))
     .description("Create, grow, snapshot, publish and delete volumes for Kubernetes")

@@ -12,7 +12,6 @@ import { configuredBrickOptions } from "./bricks/brick.ts";
 export function addDoctor(endisk: Command): void {
   const doctor = endisk
     .command("doctor [FOLDER...]")
-    .description("Check this machine, and say what mends each finding; it needs no cluster")
     .option("--host", "check it as a host, also before its first `endisk attach`")
     .option("--json", "print the findings as JSON")
     .action(async (given: string[], options: { host?: true; json?: boolean }) => {

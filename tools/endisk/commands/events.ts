@@ -24,7 +24,6 @@ export function addEvents(endisk: Command): void {
   withClusterOptions(
     endisk
       .command("events")
-      .description("Show what has happened in the cluster, oldest first")
       .option("--all", "show also what END did internally, such as which brick leads what")
       .option("--since <NUMBER>", "show only events after this one")
       .option("--follow", "keep running and print new events"),

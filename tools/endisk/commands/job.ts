@@ -20,7 +20,7 @@ import { jobProgressText } from "./status.ts";
 import { noteOnInterrupt, pollEveryMs } from "./wait-for-job.ts";
 
 export function addJob(endisk: Command): void {
-  const job = endisk.command("job").description("Show long work, such as a rebuild or a verify");
+  const job = endisk.command("job");
 
   withClusterOptions(
     job.command("list").description("List the running jobs, and recent ones that have an id"),

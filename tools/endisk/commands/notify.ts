@@ -30,7 +30,7 @@ const afterSchema = durationSchema.transform((spanMs) => spanMs / 1000).pipe(aft
 
 export function addNotify(endisk: Command): void {
   const notify = withExamples(
-    endisk.command("notify").description("Be told of problems by webhook or mail"),
+    endisk.command("notify"),
     ["endisk notify add ops --webhook-file url.txt --format slack", "to a chat"],
     ["endisk notify add mail --smtp mail.example.org:587 --to ops@example.org", "by mail"],
     ["endisk notify add alive --heartbeat-file url.txt", "for a dead cluster"],

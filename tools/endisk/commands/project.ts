@@ -57,7 +57,7 @@ const creditSchema = z
 
 export function addProject(endisk: Command): void {
   const project = withExamples(
-    endisk.command("project").description("Manage projects (tenants) and their quotas"),
+    endisk.command("project"),
     ["endisk project create lab --provisioned 20TiB --volumes 100", ""],
     ["endisk volume create films --project lab", ""],
   );

@@ -29,7 +29,6 @@ Nothing is written into the folders. Name all that you still have: each may add 
 export function addRescue(endisk: Command): void {
   const command = endisk
     .command("rescue [VOLUME]")
-    .description("Get volumes back from the folders of stopped bricks, when no cluster can run")
     .option(
       "--data <DIR>",
       `data directory of a stopped brick or of \`endisk up\`; may be repeated (default: ${dataFolderDefault})`,

@@ -28,11 +28,7 @@ const volumesShownMax = 20;
 const straysShownMax = 3;
 
 export function addStatus(endisk: Command): void {
-  withClusterOptions(
-    endisk
-      .command("status")
-      .description("Show whether all is well, what to do if not, and how far long jobs are"),
-  )
+  withClusterOptions(endisk.command("status"))
     .option("--all", "show also what END does internally, and every volume")
     .option("--watch", "keep running, and renew it every 2 seconds")
     .option("--check", `exit with code ${exitCode.unhealthy} if there is a problem`)

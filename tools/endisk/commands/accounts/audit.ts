@@ -13,7 +13,6 @@ export function addAudit(endisk: Command): void {
   withClusterOptions(
     endisk
       .command("audit")
-      .description("Show who signed in, changed something, read a snapshot or was refused")
       .option("--since <TIME>", 'show only entries from then on, as in "2026-12-23 21:00" or 7d')
       .option("--find <WORDS>", 'show only entries that have all these words, as in "ada delete"'),
   )

@@ -9,9 +9,7 @@ import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts"
 type SetOptions = AdminOptions & { chain?: string; key?: string };
 
 export function addCertificate(endisk: Command): void {
-  const certificate = endisk
-    .command("certificate")
-    .description("Manage the certificate that all bricks show to browsers");
+  const certificate = endisk.command("certificate");
 
   withClusterOptions(certificate.command("show").description("Show the certificate"))
     .option("--pem", "print the certificate that programs are to trust")

@@ -8,11 +8,7 @@ import { askAndPrint, withClusterOptions } from "../admin.ts";
 import { givenProject, type ProjectOptions } from "../project.ts";
 
 export function addLogin(endisk: Command): void {
-  withClusterOptions(
-    endisk
-      .command("login")
-      .description("Print a link to the dashboard with which one person can choose a password"),
-  )
+  withClusterOptions(endisk.command("login"))
     .option("--role <ROLE>", "the new user's role: viewer, operator or admin", "admin")
     .option("--project <PROJECT>", "confine the role, viewer or operator, to this project")
     .addOption(

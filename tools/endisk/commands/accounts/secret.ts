@@ -30,7 +30,7 @@ const notTakenBack =
   "An old folder with its keys still has its data, volume keys, CHAP secrets, site secrets, TLS key and repository credentials. If one is in other hands, replace those too.";
 
 export function addSecret(endisk: Command): void {
-  const secret = endisk.command("secret").description("Manage the cluster's secret");
+  const secret = endisk.command("secret");
   withClusterOptions(
     secret
       .command("rotate")

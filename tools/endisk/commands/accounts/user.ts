@@ -17,7 +17,7 @@ type TokenOptions = ProjectOptions & { role: string; days?: string; out?: string
 const daysSchema = wholeNumberSchema(1, 3650);
 
 export function addUser(endisk: Command): void {
-  const user = endisk.command("user").description("Manage the users of the dashboard");
+  const user = endisk.command("user");
 
   withClusterOptions(
     user.command("list").description("List the users; `endisk login` lets people in"),
@@ -58,9 +58,7 @@ export function addUser(endisk: Command): void {
 }
 
 export function addApiToken(endisk: Command): void {
-  const token = endisk
-    .command("api-token")
-    .description("Manage the tokens with which programs use the HTTP API");
+  const token = endisk.command("api-token");
 
   withClusterOptions(token.command("add <NAME>").description("Make a token and print it once"))
     .option("--role <ROLE>", "what the program may do: viewer, operator or admin", "viewer")

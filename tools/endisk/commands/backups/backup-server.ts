@@ -37,7 +37,6 @@ Example:
 export function addBackupServer(endisk: Command): void {
   endisk
     .command("backup-server")
-    .description("Store another cluster's backups on this machine; it needs no cluster here")
     .command("open <NAME>")
     .description("Open a backup server, and serve it until the command is stopped")
     .option("--size <SIZE>", "how much may be stored, as in 500GiB (required)")

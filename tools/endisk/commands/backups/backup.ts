@@ -45,9 +45,7 @@ type ChoiceOptions = AdminOptions & { repository?: string };
 const toHelp = "repository; needed if there are several";
 
 export function addBackup(endisk: Command): void {
-  const backup = endisk
-    .command("backup")
-    .description("Keep volumes outside the cluster, and get them back");
+  const backup = endisk.command("backup");
 
   withClusterOptions(
     backup

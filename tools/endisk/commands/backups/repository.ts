@@ -73,9 +73,7 @@ The command prints a recovery file, once. Keep it outside the cluster, then type
 \`endisk repository confirm\`.`;
 
 export function addRepository(endisk: Command): void {
-  const repository = endisk
-    .command("repository")
-    .description("Manage the places outside the cluster where backups are kept");
+  const repository = endisk.command("repository");
   addCreate(repository);
 
   withClusterOptions(

@@ -239,7 +239,6 @@ export function addBrick(endisk: Command): void {
   const brick = withBrickOptions(
     endisk
       .command("brick")
-      .description("Run one brick, or manage the bricks of a cluster")
       .usage("--data DIR [options]\n       endisk brick list|show|can-stop|use|drain|remove ...")
       .enablePositionalOptions(),
   )

@@ -18,7 +18,6 @@ export function addDiskHealth(endisk: Command): void {
   withExamples(
     endisk
       .command("disk-health [DIR...]")
-      .description("Ask the disks under this machine's bricks for their health; needs root")
       .option("--save", "leave the result for the bricks, which report it in `endisk status`")
       .option("--json", "print the answer as JSON")
       .action(checkDisks),

@@ -13,12 +13,7 @@ Use it only if most voters can never run again. Start every brick that still can
 others. Without --accept-loss it changes nothing, and says what would be at risk.`;
 
 export function addForceQuorum(endisk: Command): void {
-  withClusterOptions(
-    endisk
-      .command("force-quorum")
-      .description("Let the bricks that still run go on, after most voters were lost for good")
-      .addHelpText("after", help),
-  )
+  withClusterOptions(endisk.command("force-quorum").addHelpText("after", help))
     .requiredOption("--lost <NUMBER...>", "the bricks that will never come back")
     .option("--accept-loss", "even though what only they had is lost")
     .action(async (options: ForceOptions) => {

@@ -15,11 +15,7 @@ Example, for the first of several machines:
   endisk brick --data /srv/endisk`;
 
 export function addInit(endisk: Command): void {
-  withBrickOptions(
-    endisk
-      .command("init")
-      .description("Create a cluster with one brick, which `endisk brick --data DIR` then runs"),
-  )
+  withBrickOptions(endisk.command("init"))
     .option("--json", "print the brick's identity as JSON")
     .addHelpText("after", initHelp)
     .action(async (given: BrickCommandOptions & { json?: boolean }) => {

@@ -3,11 +3,7 @@ import { parseOption, tokenMinutesSchema, tokenUsesSchema } from "../../command-
 import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts";
 
 export function addJoinToken(endisk: Command): void {
-  withClusterOptions(
-    endisk
-      .command("join-token")
-      .description("Print a token with which a new machine or brick can join"),
-  )
+  withClusterOptions(endisk.command("join-token"))
     .option("--minutes <N>", "minutes until the token expires", "60")
     .option("--uses <N>", "how many machines (`endisk setup`) or single bricks it admits", "1")
     .addHelpText(

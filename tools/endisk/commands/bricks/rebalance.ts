@@ -10,15 +10,12 @@ Modes:
   on    data always moves, in the share of time that \`endisk cluster set\` gives it`;
 
 export function addRebalance(endisk: Command): void {
-  withClusterOptions(
-    endisk
-      .command("rebalance <MODE>")
-      .description("Set when data moves to new bricks: off, idle (the default) or on")
-      .addHelpText("after", modesHelp),
-  ).action(async (given: string, options: AdminOptions) => {
-    const mode = rebalanceModes.find((known) => known === given);
-    if (mode === undefined)
-      throw new UsageError(`MODE "${given}" must be one of ${rebalanceModes.join(", ")}`);
-    await askAndPrint(options, "POST /v1/rebalance", { mode }, () => `rebalancing is ${mode}`);
-  });
+  withClusterOptions(endisk.command("rebalance <MODE>").addHelpText("after", modesHelp)).action(
+    async (given: string, options: AdminOptions) => {
+      const mode = rebalanceModes.find((known) => known === given);
+      if (mode === undefined)
+        throw new UsageError(`MODE "${given}" must be one of ${rebalanceModes.join(", ")}`);
+      await askAndPrint(options, "POST /v1/rebalance", { mode }, () => `rebalancing is ${mode}`);
+    },
+  );
 }

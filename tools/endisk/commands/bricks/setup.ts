@@ -7,7 +7,6 @@ import { deviceClassOption } from "./brick.ts";
 export function addSetup(endisk: Command): void {
   const setup = endisk
     .command("setup [FOLDER...]")
-    .description("Make this machine part of a cluster, with a brick in each folder, as services")
     .option(
       "--join <HOST[:PORT]>",
       "any machine of the cluster to join; without it, one is created",

@@ -89,7 +89,6 @@ Examples:
 export function addUp(endisk: Command): void {
   endisk
     .command("up")
-    .description("Run a whole cluster on this machine, in the foreground")
     .option(
       "--data <DIR>",
       "data directory; brick k keeps its data in DIR/brick-k",

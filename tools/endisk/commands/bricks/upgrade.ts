@@ -17,7 +17,6 @@ type UpgradeOptions = RollingOptions & { finish?: boolean };
 export function addUpgrade(endisk: Command): void {
   const upgrade = endisk
     .command("upgrade")
-    .description("Restart one machine after the other into the build that is installed on it")
     .option("--finish", "raise the feature level; after that there is no way back");
   withExamples(
     withRollingOptions(upgrade),

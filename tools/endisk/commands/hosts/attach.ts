@@ -33,11 +33,7 @@ On a brick's machine, leave out --from: no token is needed there. Run it again a
 added or replaced, to bring the paths up to date.`;
 
 export function addAttach(endisk: Command): void {
-  withClusterOptions(
-    endisk
-      .command("attach <NAME>")
-      .description("Make a volume a disk of this Linux host, with CHAP and several paths"),
-  )
+  withClusterOptions(endisk.command("attach <NAME>"))
     .option(
       "--from <ADDRESS>",
       `a brick's machine, or its API port if that is not ${apiPortDefault}`,
@@ -49,7 +45,6 @@ export function addAttach(endisk: Command): void {
 
   endisk
     .command("detach <NAME>")
-    .description("Remove a volume's disk from this host, and give up the access; the data stays")
     .option("--discard-queued", "first fail the I/O that waits because no path works")
     .option("--json", "print the answer as JSON")
     .action(async (given: string, options: { discardQueued?: boolean; json?: boolean }) => {

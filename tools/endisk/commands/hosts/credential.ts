@@ -7,9 +7,7 @@ import { type AdminOptions, askAndPrint, withClusterOptions } from "../admin.ts"
 import { roleText } from "../project.ts";
 
 export function addCredential(endisk: Command): void {
-  const credential = endisk
-    .command("credential")
-    .description("List and revoke API tokens, login links, join tokens and sessions");
+  const credential = endisk.command("credential");
 
   withClusterOptions(
     credential.command("list").description("List those that are valid, with their makers"),

@@ -15,7 +15,7 @@ Example; the name is the host's own, on Linux in /etc/iscsi/initiatorname.iscsi:
 Windows, ESXi, FreeBSD and QEMU need --weakest md5.`;
 
 export function addHost(endisk: Command): void {
-  const host = endisk.command("host").description("Manage hosts and their CHAP credentials");
+  const host = endisk.command("host");
 
   withChapOptions(
     withClusterOptions(host.command("add <NAME>").description("Add a host by its iSCSI name")),
@@ -77,7 +77,6 @@ export function addHost(endisk: Command): void {
 export function addDiscovery(endisk: Command): void {
   const chap = endisk
     .command("discovery")
-    .description("Manage the CHAP credentials of discovery sessions")
     .command("chap")
     .description("Credentials for all discovery sessions, instead of each host's own");
 

@@ -51,9 +51,7 @@ Example:
   endisk mirror create db --volume data --volume log --to oslo --mode network-sync --rate 20MiB`;
 
 export function addMirror(endisk: Command): void {
-  const mirror = endisk
-    .command("mirror")
-    .description("Mirror volumes to another site, and fail over to it");
+  const mirror = endisk.command("mirror");
   addSettings(mirror);
 
   withClusterOptions(

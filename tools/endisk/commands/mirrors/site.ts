@@ -34,7 +34,7 @@ type SetOptions = AdminOptions & {
 
 export function addSite(endisk: Command): void {
   const site = withExamples(
-    endisk.command("site").description("Pair this cluster with other clusters, for mirroring"),
+    endisk.command("site"),
     ["endisk site token --out oslo.token --name bern", "in Oslo"],
     ["endisk site add oslo --token-file oslo.token", "in Bern"],
   );

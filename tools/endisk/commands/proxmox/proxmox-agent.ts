@@ -8,9 +8,7 @@ import { saveCompiledCode } from "../../runtime/compiled-code-io.js";
 
 /** Adds and returns `endisk proxmox` with only its agent, which then loads no other command. */
 export function addProxmoxAgent(endisk: Command): Command {
-  const proxmox = endisk
-    .command("proxmox")
-    .description("Keep the disks of Proxmox VE's guests in END");
+  const proxmox = endisk.command("proxmox");
   withConfigFolder(proxmox.command("agent"))
     .description("Serve the storage plugin of this node; systemd runs it as endisk-proxmox")
     .option("--socket <FILE>", "socket to listen on", "/run/endisk-proxmox/agent.sock")
