@@ -8,6 +8,7 @@ import {
   type SnapshotVolume,
   snapshotById,
   type VolumeRecord,
+  volumeByUuid,
 } from "../../cluster/cluster-state.ts";
 import type { ByteRange } from "../../cluster/records/loss-records.ts";
 import type { Bookmark } from "../../cluster/records/mirrors.ts";
@@ -45,6 +46,9 @@ export interface SnapshotReaderDeps {
   /** Brings the cluster state up to date. Resolves false if the control plane is unreachable. */
   refresh(): Promise<boolean>;
 }
+
+/** In place of a snapshot's id: the content of a read-only clone, which never changes either. */
+export const wholeClone = "clone";
 
 /** Selects a snapshot by its id, and a volume in it by its uuid. */
 export interface SnapshotChoice {
@@ -286,7 +290,13 @@ function unreadable(grain: number, { fault }: Exclude<GrainRead, { ok: true }>):
 }
 
 function partOf(state: ClusterState, id: string, uuid: string): SnapshotVolume | undefined {
-  return snapshotById(state, id)?.volumes[uuid];
+  if (id !== wholeClone) return snapshotById(state, id)?.volumes[uuid];
+  const {
+    readOnly,
+    sizeBytes,
+    origins: [first, ...origins] = [],
+  } = volumeByUuid(state, uuid) ?? {};
+  return readOnly && first ? { ...first, origins, sizeBytes: sizeBytes! } : undefined;
 }
 
 /**

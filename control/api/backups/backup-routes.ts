@@ -2,7 +2,13 @@ import { z } from "zod";
 import { matchesSelector } from "../../../brick/cluster/records/selectors.ts";
 import { backupEveryMs, repositoryName } from "../../state/backups/backup-schema.ts";
 import { keepRule } from "../../state/snapshots/snapshot-schema.ts";
-import { backupDigits, projectName, recoveryKey, volumeName } from "../../state/values.ts";
+import {
+  backupDigits,
+  backupOrVolume,
+  projectName,
+  recoveryKey,
+  volumeName,
+} from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
@@ -34,6 +40,7 @@ import {
   listBackups,
   lockBackup,
   restoreBackup,
+  showBackup,
   startBackup,
 } from "./backups.ts";
 import {
@@ -224,6 +231,18 @@ export const backupRoutes = {
       const page = pageOf(found, ({ takenMs, backup }) => newestFirst(takenMs, backup), input);
       return { ...page, items: page.items.map((backup) => backupView(input.repository, backup)) };
     },
+  }),
+  "GET /v1/backups/find": route({
+    summary: "Find a volume's newest backup at a time, or a backup by its id or digest",
+    role: "viewer",
+    commands: ["backup restore"],
+    input: z.object({
+      repository: repositoryName,
+      name: about(backupOrVolume, "a volume's name or uuid, or the digits of a backup"),
+      at: about(timeField.optional(), "the newest backup from that time or before; absent: now"),
+    }),
+    reply: backup.extend({ warnings: z.array(z.string()).optional() }),
+    act: (admin, { repository, name, at }) => showBackup(admin, repository, name, at),
   }),
   "GET /v1/backups/unrestored": route({
     summary: "Tell whether a Kubernetes claim has a backup by another cluster, and is not back yet",

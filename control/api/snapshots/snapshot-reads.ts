@@ -90,10 +90,7 @@ export function readRange(
   offsetBytes: number,
   lengthBytes: number,
 ): Promise<Buffer> {
-  if (offsetBytes + lengthBytes > reader.sizeBytes) {
-    const message = `byte ${offsetBytes + lengthBytes} is beyond the end: the volume has ${reader.sizeBytes} bytes in this snapshot`;
-    throw new Refusal("invalid", message);
-  }
+  requireWithin(reader, offsetBytes + lengthBytes);
   return confirmed(reader, async () => {
     const first = Math.floor(offsetBytes / grainBytes);
     const end = Math.ceil((offsetBytes + lengthBytes) / grainBytes);
@@ -101,6 +98,12 @@ export function readRange(
     const from = offsetBytes - first * grainBytes;
     return Buffer.concat(await reader.read(grains)).subarray(from, from + lengthBytes);
   });
+}
+
+export function requireWithin({ sizeBytes }: { sizeBytes: number }, endBytes: number): void {
+  if (endBytes <= sizeBytes) return;
+  const message = `byte ${endBytes} is beyond the end: the volume has ${sizeBytes} bytes in this snapshot`;
+  throw new Refusal("invalid", message);
 }
 
 /** Runs `read`, and refuses its result if the snapshot was deleted meanwhile. */

@@ -155,6 +155,10 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/backup-status": none,
   "GET /v1/backup-status/missing": none,
   "GET /v1/backups": async (has) => ({ repository: await has.repository() }),
+  "GET /v1/backups/find": async (has) => {
+    const { repository, backup } = await has.backup();
+    return { repository, name: backup };
+  },
   "GET /v1/backups/unrestored": async () => ({ claim: "shop/db" }),
   "POST /v1/backups": newBackup,
   "POST /v1/backups/accept-loss": async (has) => ({ volume: await has.volume() }),

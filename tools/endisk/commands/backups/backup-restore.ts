@@ -1,16 +1,18 @@
 import type { Command } from "commander";
+import { backupDigitsForm } from "../../../../brick/backup/backup-choice.ts";
 import type { DamagedRange } from "../../../../brick/backup/restore.ts";
 import { percentDone, progressOf, progressText } from "../../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { backupView } from "../../../../control/api/resources/backup-resources.ts";
 import { repositoryAddress } from "../../../../control/state/backups/backup-schema.ts";
-import { backupDigits, volumeName } from "../../../../control/state/values.ts";
-import { exitCode } from "../../../exit-codes.ts";
+import { backupOrVolume, volumeName } from "../../../../control/state/values.ts";
+import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { accessBy } from "../../client/recovery-file-io.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
 import { sayNote } from "../../command-line/output-io.ts";
 import { showProgress } from "../../command-line/screen-io.ts";
+import { pastTimeSchema } from "../../command-line/time-options.ts";
 import {
   type DestinationOptions,
   destinationOf,
@@ -18,6 +20,7 @@ import {
 } from "../../transfer/destination-options.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 import { givenProject } from "../project.ts";
+import { agoByCluster, atHelp, pastIn } from "../snapshots/point-in-time.ts";
 import { volumesText } from "../status.ts";
 import {
   type ProtectionOptions,
@@ -32,6 +35,7 @@ import { openingStore } from "./store-failure.ts";
 const rangesShown = 10;
 
 interface RestoreOptions extends AdminOptions, DestinationOptions, ProtectionOptions {
+  at?: string;
   force?: boolean;
   encrypt?: boolean;
   volume?: string;
@@ -44,11 +48,12 @@ interface RestoreOptions extends AdminOptions, DestinationOptions, ProtectionOpt
 
 const help = `
 Examples:
-  endisk backup restore 60c5cc2c --volume disk0-old
+  endisk backup restore disk0 --at "yesterday 14:00" --volume disk0-old
   endisk backup restore 60c5cc2c --to disk0.img --recovery-file recovery.txt
   endisk backup restore 60c5cc2c --to - --recovery-file recovery.txt | zstd > disk0.img.zst
 
-BACKUP is an id or a digest from \`endisk backup list\`, or its first digits.
+BACKUP is the name of a volume, which means its newest backup. It may also be an id or a digest
+from \`endisk backup list\`, or the first digits of one.
 
 The first makes a new volume, which can be used at once: what is not there yet is fetched when it is
 read. The second needs no cluster. If it is interrupted, give it again with --overwrite: it fetches
@@ -58,6 +63,7 @@ export function addBackupRestore(backup: Command): void {
   withClusterOptions(
     withProtectionOptions(withDestinationOptions(backup.command("restore <BACKUP>")))
       .description("Get a backup back, as a new volume or as a file")
+      .option("--at <TIME>", `if BACKUP names a volume: ${atHelp}`)
       .option("--volume <NAME>", "make a new volume of this name")
       .option("--project <PROJECT>", "for --volume: its project (default: that of the backup)")
       .option("--no-project", "for --volume: put it in no project")
@@ -71,7 +77,7 @@ export function addBackupRestore(backup: Command): void {
   )
     .addHelpText("after", help)
     .action(async (given: string, options: RestoreOptions) => {
-      const backup = parseOption("BACKUP", given, backupDigits);
+      const backup = parseOption("BACKUP", given, backupOrVolume);
       if ((options.volume === undefined) === (options.to === undefined)) {
         throw new UsageError("say where the backup shall go: --volume NAME or --to FILE");
       }
@@ -96,10 +102,11 @@ export function addBackupRestore(backup: Command): void {
     });
 }
 
-async function restoreVolume(backup: string, options: RestoreOptions): Promise<void> {
+async function restoreVolume(given: string, options: RestoreOptions): Promise<void> {
   const name = parseOption("--volume", options.volume, volumeName);
   const protection = protectionFields(options);
   const repository = await chosenRepository("--from", options.from, options);
+  const backup = await chosenBackup(repository, given, options);
   const made = await ask(options, "POST /v1/backups/{backup}/restore", {
     repository,
     backup,
@@ -117,6 +124,21 @@ async function restoreVolume(backup: string, options: RestoreOptions): Promise<v
   print(options, value, () => volumesText([value]));
 }
 
+/** Returns the backup's id, and says which one it is. */
+async function chosenBackup(repository: string, name: string, options: RestoreOptions) {
+  const fields = { repository, name, ...pastIn(options), ...(await agoByCluster(options)) };
+  try {
+    const { id, volume, takenAt } = await ask(options, "GET /v1/backups/find", fields);
+    sayNote(`backup ${id.slice(0, 8)} is volume ${volume} as it was at ${timeText(takenAt)}`);
+    return id;
+  } catch (error) {
+    // During an upgrade a brick may lack the route. It still restores by an id.
+    const isAbsent = error instanceof CommandError && error.exit === exitCode.notFound;
+    if (isAbsent && options.at === undefined && backupDigitsForm.test(name)) return name;
+    throw error;
+  }
+}
+
 async function restoreFile(backup: string, file: string, options: RestoreOptions): Promise<void> {
   const access = accessBy(
     parseOptional("--from", options.from, repositoryAddress),
@@ -127,6 +149,7 @@ async function restoreFile(backup: string, file: string, options: RestoreOptions
   }
   // Imported on demand, so that other commands do not load this code.
   const { checkTarget, restoreToFile } = await import("../../client/restore-file-io.ts");
+  const atMs = parseOptional("--at", options.at, pastTimeSchema) ?? undefined;
   const to = destinationOf(file, options);
   await checkTarget(to, options.recoveryFile!, access.address);
   // An exit removes an unfinished image, which death by a signal would leave.
@@ -134,10 +157,16 @@ async function restoreFile(backup: string, file: string, options: RestoreOptions
     process.on(signal, () => process.exit(exitCode.failed));
   const startMs = performance.now();
   const { backup: found, damaged } = await openingStore(() =>
-    restoreToFile(access, backup, to, (doneBytes, totalBytes) => {
-      const progress = progressSince(startMs, doneBytes, totalBytes);
-      showProgress({ text: progressText(progress), step: `${percentDone(progress)}` });
-    }),
+    restoreToFile(
+      access,
+      backup,
+      to,
+      (doneBytes, totalBytes) => {
+        const progress = progressSince(startMs, doneBytes, totalBytes);
+        showProgress({ text: progressText(progress), step: `${percentDone(progress)}` });
+      },
+      atMs,
+    ),
   );
   showProgress(null);
   const proof = `as volume ${found.volume} was at ${timeText(found.takenMs)}, proven by its digest ${found.digest}`;
