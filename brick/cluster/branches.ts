@@ -60,8 +60,6 @@ interface BranchReaders {
   readonly direct: readonly ArrayLike<number>[];
   /** The versions (generations) of this branch that clones are based on, ascending. */
   readonly asOrigin: readonly number[];
-  /** Those of `asOrigin` that have one reader, which is a snapshot or a line of a journal. */
-  readonly soleOrigins?: ReadonlySet<number>;
   /** The highest number of copies that any reader needs. */
   readonly copies: number;
   /** The copies that readers want of these versions (generations), ascending. Null means of all. */
@@ -193,48 +191,6 @@ export class Branches {
         return at > 0 && point.branch === branch && isBetween;
       }),
     );
-  }
-
-  /**
-   * Finds the only reader of the branch's versions (generations) in (`after`, `upTo`]. Returns the
-   * generation that it reads, directly or as an origin, or "recoveryPoints" if only those do.
-   *
-   * Otherwise it lists the generations whose reader may be the only one all the same: the state
-   * does not say whether a later branch has overwritten the data of its origin.
-   */
-  onlyReaderBetween(
-    state: ClusterState,
-    branch: number,
-    after: number,
-    upTo: number,
-  ): number | "recoveryPoints" | readonly number[] {
-    const found = this.#find(state, branch);
-    const isRecoveryPoint = found.some(({ direct: [, ...recoveryPoints] }) =>
-      recoveryPoints.some((list) => hasBetween(list, after, upTo)),
-    );
-    const points = found.flatMap(({ direct: [points] }) => {
-      const at = firstAbove(points!, after);
-      return [points![at], points![at + 1]].flatMap((it) =>
-        it !== undefined && it <= upTo ? it : [],
-      );
-    });
-    if (points.length + Number(isRecoveryPoint) > 1) return [];
-    const origins = found.flatMap(({ asOrigin }) =>
-      asOrigin.slice(firstAbove(asOrigin, after), firstAbove(asOrigin, upTo)),
-    );
-    if (origins.length === 0) return isRecoveryPoint ? "recoveryPoints" : (points[0] ?? []);
-    if (points.length === 1) return points;
-    if (isRecoveryPoint || origins.length > 1) return origins;
-    return found.some(({ soleOrigins }) => soleOrigins?.has(origins[0]!)) ? origins[0]! : origins;
-  }
-
-  /** The branches that a snapshot, recovery point or clone reads. */
-  pastRead(state: ClusterState): Set<number> {
-    this.#follow(state);
-    const found = this.#tables.flatMap((readers) => [...readers]);
-    const isPast = ({ direct, asOrigin }: BranchReaders) =>
-      asOrigin.length > 0 || direct.some((list) => list.length > 0 && list[0] !== liveGeneration);
-    return new Set(found.filter(([, readers]) => isPast(readers)).map(([branch]) => branch));
   }
 
   /** The uuid of the volume that writes the branch, if any. */
@@ -504,19 +460,14 @@ function difference(
 function summary(branch: number, readers: readonly Reader[]): BranchReaders {
   const points = new Set<number>();
   const asOrigin = new Set<number>();
-  const soleOrigins = new Set<number>();
   const recoveryPoints: Uint32Array[] = [];
   let copies = 0;
   for (const reader of readers) {
     copies = Math.max(copies, reader.copies);
     for (const [at, point] of reader.points.entries()) {
       if (point.branch !== branch) continue;
-      if (at > 0) {
-        const isLive = reader.points[0]!.generation === liveGeneration;
-        if (isLive || asOrigin.has(point.generation)) soleOrigins.delete(point.generation);
-        else soleOrigins.add(point.generation);
-        asOrigin.add(point.generation);
-      } else if (reader.recoveryPoints === undefined) points.add(point.generation);
+      if (at > 0) asOrigin.add(point.generation);
+      else if (reader.recoveryPoints === undefined) points.add(point.generation);
       else recoveryPoints.push(reader.recoveryPoints);
     }
   }
@@ -528,7 +479,6 @@ function summary(branch: number, readers: readonly Reader[]): BranchReaders {
     form: readers.map(({ form }) => form).reduce(sharedForm),
     direct,
     asOrigin: ascending(asOrigin),
-    soleOrigins,
     pins: pinsIn(branch, readers),
   };
 }
@@ -575,13 +525,13 @@ function isUnknown({ branchNext }: ClusterState, branch: number): boolean {
 }
 
 /** Whether one of the ascending numbers is above `after` and not above `upTo`. */
-function hasBetween(numbers: ArrayLike<number>, after: number, upTo: number): boolean {
+export function hasBetween(numbers: ArrayLike<number>, after: number, upTo: number): boolean {
   const at = firstAbove(numbers, after);
   return at < numbers.length && numbers[at]! <= upTo;
 }
 
 /** The index of the first number above `after`. */
-function firstAbove(numbers: ArrayLike<number>, after: number): number {
+export function firstAbove(numbers: ArrayLike<number>, after: number): number {
   let low = 0;
   let high = numbers.length;
   while (low < high) {

@@ -48,6 +48,7 @@ const levelOf = {
   writeRounds: 2,
   deviceClasses: 2,
   bulkConnections: 2,
+  spaceCounts: 2,
   calendars: 2,
   scheduleGroups: 2,
 } as const;

@@ -91,7 +91,7 @@ function heldBySnapshots(
   const pastBytes = new Map<number, number>();
   const reported = [...stats.values()].flatMap(({ past }) => past.branches);
   for (const { branch, bytes, recoveryPointBytes } of reported) {
-    pastBytes.set(branch, (pastBytes.get(branch) ?? 0) + bytes - recoveryPointBytes);
+    pastBytes.set(branch, (pastBytes.get(branch) ?? 0) + Math.max(0, bytes - recoveryPointBytes));
   }
   const points = state.snapshots.flatMap(({ name, volumes }) =>
     Object.entries(volumes).map(([uuid, { branch }]) => ({ name, uuid, branch })),

@@ -61,6 +61,7 @@ import { snapshotNotTaken } from "../snapshots.ts";
 import type { Command } from "../state/commands.ts";
 import type { applyEntry } from "../state/committed-entry.ts";
 import { type ActivitySources, serveActivity } from "./activity.ts";
+import { serveSpace } from "./brick-space.ts";
 import { askAllStats, askStats, type KeyFiles, mappedBytes, serveStats } from "./brick-stats.ts";
 import { CertificateKeeper } from "./certificate-keeper.ts";
 import type { DiskReport } from "./disk-report.ts";
@@ -288,6 +289,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   };
   started.services.rotation.hasShownKey = () => node.keyFiles?.hasShownRecoveryKey === true;
   serveStats(node);
+  serveSpace(node);
   serveActivity(calls, { meter: options.meter ?? new TrafficMeter(), hosts: () => node.hosts() });
   serveForceQuorum(node);
   serveDiskFailures(calls, (command) => node.control.submit(command));

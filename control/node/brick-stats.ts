@@ -222,7 +222,7 @@ const statsSchema = z.object({
         branch: count,
         bytes: count,
         recoveryPointBytes: count,
-        /** The entries of `SnapshotSpace.snapshotBytes`: a generation, and its bytes. */
+        /** A generation, and the bytes that only its snapshot reads. */
         snapshotBytes: z.array(z.tuple([count, count])),
       }),
     ),
@@ -279,7 +279,7 @@ interface StatsSources {
 }
 
 export function brickStats(node: StatsSources): BrickStats {
-  const { full: _full, ...space } = node.store.space();
+  const { full: _full, ...space } = node.store.gauge.shownSpace();
   const { dedupHits, dedupBytes } = node.store.counters;
   const { inlineDedupHits, inlineDedupBytes } = node.map.counters;
   const self = node.number;

@@ -57,6 +57,7 @@ import {
 import { lineageMessage } from "../../control/membership/sighting.ts";
 import { proposeMessage } from "../../control/membership/submitter.ts";
 import { brickActivityMessage, trafficHistoryMessage } from "../../control/node/activity.ts";
+import { brickSpaceMessage } from "../../control/node/brick-space.ts";
 import { brickStatsMessage } from "../../control/node/brick-stats.ts";
 import { forceQuorumMessage } from "../../control/node/force-quorum.ts";
 import { brickRestartMessage } from "../../control/node/installed-build.ts";
@@ -77,6 +78,7 @@ export const brickMessages = {
   shardReport: shardReportMessage,
   shardMerge: shardMergeMessage,
   brickStats: brickStatsMessage,
+  brickSpace: brickSpaceMessage,
   brickActivity: brickActivityMessage,
   trafficHistory: trafficHistoryMessage,
   backupWork: backupWorkMessage,

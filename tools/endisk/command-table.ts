@@ -56,6 +56,10 @@ const table: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
       "Show whether all is well, what to do if not, and how far long jobs are",
       async () => (await import("./commands/status.ts")).addStatus,
     ],
+    space: [
+      "Show what holds the used space, the largest volume first",
+      async () => (await import("./commands/space.ts")).addSpace,
+    ],
     events: [
       "Show what has happened in the cluster, oldest first",
       async () => (await import("./commands/events.ts")).addEvents,

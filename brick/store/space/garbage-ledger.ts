@@ -43,8 +43,8 @@ interface Membership {
   readonly releaseMs: number;
   state(): ClusterState;
   ignoresReleases(): boolean;
-  /** The hidden bytes of the shards that this brick leads, over all copies. */
-  ledHiddenBytes(): number;
+  /** The hidden bytes of the shards that this brick leads, and those that a snapshot may keep. */
+  ledHidden(): { readonly hiddenBytes: number; readonly keptBytes: number };
 }
 
 interface LedgerDeps {
@@ -98,13 +98,28 @@ export class GarbageLedger {
     return this.#recent.estimate;
   }
 
+  /**
+   * The estimate without what snapshots, journals and clones' origins still keep. The throttle
+   * counts on that too, because it may expire at any moment. Operators must see it as used.
+   */
+  certain(): GarbageEstimate {
+    const { deadBytes, hiddenBytes, roundMs } = this.estimate();
+    const led = this.#cluster?.ledHidden();
+    const keptShare = led?.hiddenBytes ? Math.min(1, led.keptBytes / led.hiddenBytes) : 0;
+    return {
+      deadBytes: Math.max(0, deadBytes - Math.min(this.#historyBytes, this.#unsweptBytes())),
+      hiddenBytes: Math.round(hiddenBytes * (1 - keptShare)),
+      roundMs,
+    };
+  }
+
   /** What this brick tells the others. */
   report(): GarbageBytes {
     const storedBytes = this.#deps.storedBytes();
     return {
       storedBytes,
       deadBytes: Math.min(storedBytes, this.#unsweptBytes()),
-      hiddenBytes: this.#cluster?.ledHiddenBytes() ?? 0,
+      hiddenBytes: this.#cluster?.ledHidden().hiddenBytes ?? 0,
     };
   }
 

@@ -76,11 +76,17 @@ export class SpaceGauge {
     return this.ledger.estimate();
   }
 
-  space(): StoreSpace {
+  /** The space as operators see it. */
+  shownSpace(): StoreSpace {
+    return this.space(this.ledger.certain());
+  }
+
+  /** The space that decisions go by. */
+  space(garbage = this.garbage()): StoreSpace {
     const { index } = this.#deps;
     const capacityBytes = this.capacity.bytes;
     const full = this.isFull();
-    const usedBytes = this.#usedBytes();
+    const usedBytes = this.#usedBytes(garbage);
     const freeBytes = full ? 0 : Math.max(0, this.fittingBytes() - usedBytes);
     return {
       capacityBytes,
@@ -88,7 +94,7 @@ export class SpaceGauge {
       freeBytes,
       reserveBytes: Math.max(0, capacityBytes - usedBytes - freeBytes),
       reclaimableBytes: Math.max(0, this.logBytes() - usedBytes),
-      hiddenBytes: this.garbage().hiddenBytes,
+      hiddenBytes: garbage.hiddenBytes,
       chunkCount: index.count,
       chunkBytes: index.bytes,
       overheadBytes: index.count * recordHeaderBytes,
@@ -234,8 +240,7 @@ export class SpaceGauge {
     return Math.min(bySweeps, rateToLast(unwrittenBytes, this.cleaningBandBytes(), cleaningMs));
   }
 
-  #usedBytes(): number {
-    const { deadBytes, hiddenBytes } = this.garbage();
+  #usedBytes({ deadBytes, hiddenBytes } = this.garbage()): number {
     return Math.max(0, this.storedBytes() - deadBytes - hiddenBytes);
   }
 

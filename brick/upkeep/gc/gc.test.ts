@@ -25,7 +25,10 @@ function gcOn(cluster: MapCluster, hiddenBytes = 0) {
     state: () => state,
     nudge: () => {},
     suspect: () => {},
-    compactor: { totals: { debtBytes: hiddenBytes, hiddenBytes, excess: 0 }, isCounted: true },
+    compactor: {
+      totals: { debtBytes: hiddenBytes, hiddenBytes, keptBytes: 0, excess: 0 },
+      isCounted: true,
+    },
   });
   const changeVolume = (change: Partial<VolumeRecord>) => {
     const [[name, volume]] = Object.entries(state.volumes) as [[string, VolumeRecord]];

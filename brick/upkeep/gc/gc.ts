@@ -64,7 +64,7 @@ interface GcDeps {
   suspect(key: Buffer): void;
   /** What compaction has left to do in the shards that this brick leads, over all copies. */
   readonly compactor: {
-    readonly totals: { debtBytes: number; hiddenBytes: number; excess: number };
+    readonly totals: { debtBytes: number; hiddenBytes: number; keptBytes: number; excess: number };
     /** Whether the totals cover all of those shards yet. */
     readonly isCounted: boolean;
   };
@@ -90,6 +90,7 @@ export class Gc {
   readonly #visibleSpace: VisibleSpace;
   readonly #ledger: GarbageLedger;
   #seen: ClusterState | null = null;
+  #askedMs = Number.NEGATIVE_INFINITY;
   #wasFull = false;
   /** A full brick delays refusing writes until this GC epoch is swept or this deadline passes. */
   #reclaiming = { epoch: 0, untilMs: 0 };
@@ -106,6 +107,7 @@ export class Gc {
       ...deps,
       options: this.#options,
       replicas: () => deps.map.replicas(),
+      askedMs: () => this.#askedMs,
       isClosed: () => this.#closed,
       urgency: () => this.#urgency(),
       untilDone: <T>(running: Promise<T>) => this.#untilDone(running),
@@ -124,7 +126,7 @@ export class Gc {
       releaseMs: 3 * releaseDelayMs,
       state: () => deps.state(),
       ignoresReleases: () => this.#ignoresReleases(),
-      ledHiddenBytes: () => deps.compactor.totals.hiddenBytes,
+      ledHidden: () => deps.compactor.totals,
     });
     this.#serve();
     this.#sweeping = deps.workers.add("sweep", () => this.#sweep());
@@ -158,6 +160,16 @@ export class Gc {
     return this.#pastSpace.counted();
   }
 
+  /** Brings `dataBytes` and `pastSpace` up to date. Poll the result until it says that they are. */
+  recountSpace(): () => boolean {
+    const atMs = (this.#askedMs = this.#nowMs());
+    return () => {
+      const isDone = this.#pastSpace.reaches(atMs) && this.#visibleSpace.reaches(atMs);
+      if (!isDone) this.#deps.walk.wake(0);
+      return isDone;
+    };
+  }
+
   /** The epoch whose marks this brick's last sweep used. */
   get sweptEpoch(): number {
     return this.#sweeper.sweptEpoch;
@@ -189,7 +201,7 @@ export class Gc {
     // The sooner a sweep has spared the chunks of skipped shards, the less garbage is among them.
     if (this.#seen && this.#seen.gc.skipped?.since !== skipped?.since) this.#reclaim(state.gcEpoch);
     this.#seen = state;
-    if (release === "deleted") this.#pastSpace.noteChange();
+    if (release === "deleted") this.#askedMs = this.#nowMs();
     if (release === "brief") this.#demand.noteLeftovers();
     else if (release === "expired") this.#noteExpiry(state.gcEpoch);
     // Surplus copies take one more epoch: the pass that unlists them from the map still marks them.

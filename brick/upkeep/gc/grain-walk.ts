@@ -16,6 +16,8 @@ export interface CountDeps {
   readonly walk: MapWalk;
   replicas(): Iterable<Replica>;
   state(): ClusterState;
+  /** When somebody last asked for current figures. */
+  askedMs(): number;
 }
 
 /** Asks the walk to call `take` with the records of each grain of a branch. */
@@ -45,26 +47,41 @@ export class Recount {
   readonly #commitOp: number;
   readonly #state: ClusterState;
   readonly #begunMs: number;
+  /** The last time at which nothing had changed since the count began. */
+  #knownMs: number;
   #dueMs = 0;
+  /** The time from which a request for current figures makes the count due. */
+  #restedMs = 0;
 
   constructor(deps: CountDeps, { metadata }: Replica) {
     this.#deps = deps;
     this.#commitOp = metadata.commitOp;
     this.#state = deps.state();
-    this.#begunMs = deps.platform.clock.nowMs();
+    this.#begunMs = this.#knownMs = deps.platform.clock.nowMs();
   }
 
   noteEnd(): void {
-    this.#dueMs = nextCountMs(this.#begunMs, this.#deps.platform.clock.nowMs());
+    const nowMs = this.#deps.platform.clock.nowMs();
+    this.#dueMs = nextCountMs(this.#begunMs, nowMs);
+    this.#restedMs = nowMs + (nowMs - this.#begunMs);
   }
 
-  isDue({ metadata }: Replica): boolean {
+  isDue(replica: Replica): boolean {
     const nowMs = this.#deps.platform.clock.nowMs();
+    if (nowMs >= this.#restedMs && !this.reaches(replica, this.#deps.askedMs())) return true;
     if (nowMs < this.#dueMs) return false;
-    if (metadata.commitOp !== this.#commitOp) return true;
-    if (haveTablesChanged(this.#state, this.#deps.state())) return true;
+    if (!this.reaches(replica, nowMs)) return true;
     this.#dueMs = nowMs + countEveryMs;
     return false;
+  }
+
+  /** Whether the count includes all that has happened before this time. */
+  reaches({ metadata }: Replica, atMs: number): boolean {
+    if (this.#knownMs >= atMs) return true;
+    const isSame = metadata.commitOp === this.#commitOp;
+    if (!isSame || haveTablesChanged(this.#state, this.#deps.state())) return false;
+    this.#knownMs = this.#deps.platform.clock.nowMs();
+    return true;
   }
 }
 
@@ -81,8 +98,8 @@ export class GrainWalk extends ShardWalk {
       newWalk: () => new GrainWalk(),
       goalOf: () => "",
       mayRun: (replica, walk) => walk.#wanted !== undefined || walk.#resume(() => count(replica)),
-      visit: ({ walk, entries }) => {
-        for (const entry of entries) {
+      visit: ({ walk, entriesWithinBudget }) => {
+        for (const entry of entriesWithinBudget()) {
           if (walk.#records[0]?.grain !== entry.grain) walk.#endGrain();
           walk.#records.push(entry);
         }

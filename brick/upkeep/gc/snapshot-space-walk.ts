@@ -1,78 +1,120 @@
-import { pastBranch } from "../../cluster/branch-numbers.ts";
-import { Branches } from "../../cluster/branches.ts";
+import { ownBranch, pastBranch } from "../../cluster/branch-numbers.ts";
+import type { MapService } from "../../map/map-service.ts";
 import type { Replica } from "../../map/replica/replica-state.ts";
 import type { TableEntry } from "../../map/table/cached-records.ts";
+import type { WalkOf } from "../walk/map-walk.ts";
 import { type Count, type CountDeps, GrainWalk, Recount } from "./grain-walk.ts";
+import { type BranchLines, ReadingLines, seenUntil } from "./reading-lines.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
+
+/** The bytes of one copy. The fields are those of `SnapshotSpace`, and of the lines on the branch. */
+interface BranchPast {
+  bytes: number;
+  recoveryPointBytes: number;
+  readonly snapshotBytes: Map<number, number>;
+}
 
 export interface PastCount {
   readonly shards: readonly number[];
-  readonly branches: ReadonlyMap<number, SnapshotSpace>;
+  readonly branches: ReadonlyMap<number, BranchPast>;
+  /** The counts of each branch in each of these shards. */
+  readonly spaces: readonly SnapshotSpace[];
 }
 
+/** The last complete count of a shard. */
 interface ShardCount {
-  readonly space: ReadonlyMap<number, SnapshotSpace>;
+  readonly shard: number;
+  readonly spaces: ReadonlyMap<number, SnapshotSpace>;
   readonly recount: Recount;
-  readonly changeCount: number;
 }
 
-/** Periodically counts the space of snapshots and recovery points in this primary's shards. */
-export class SnapshotSpaceWalk {
-  readonly #deps: CountDeps;
-  readonly #branches = new Branches();
-  /** The last complete count of each shard, by branch, and when the next one is due. */
-  readonly #counted = new WeakMap<Replica, ShardCount>();
-  #changeCount = 0;
+interface WalkDeps extends CountDeps {
+  readonly map: Pick<MapService, "onReplaced">;
+}
 
-  constructor(deps: CountDeps) {
+/**
+ * Counts who holds the space in this primary's shards. It reads a branch again only if its readers
+ * have changed, or the records that they read.
+ */
+export class SnapshotSpaceWalk {
+  readonly #deps: WalkDeps;
+  readonly #lines = new ReadingLines();
+  readonly #walkOf: WalkOf<GrainWalk>;
+  /** A count lasts as long as the shard's walk. */
+  readonly #counted = new WeakMap<GrainWalk, ShardCount>();
+  /** The branches whose records have changed since the shard's last count began. */
+  readonly #changed = new WeakMap<Replica, Set<number>>();
+  #sum: { readonly counts: readonly ShardCount[]; readonly past: PastCount } | null = null;
+
+  constructor(deps: WalkDeps) {
     this.#deps = deps;
-    deps.walk.add(
+    this.#walkOf = deps.walk.add(
       "snapshot space",
       GrainWalk.job((replica) => this.#countShard(replica)),
     );
+    deps.map.onReplaced.push((replica, { key }) => {
+      if (replica.role.is === "primary") this.#changed.get(replica)?.add(ownBranch(key.branch));
+    });
   }
 
-  /** Schedules a recount now: an operator has deleted something and will check the figures soon. */
-  noteChange(): void {
-    this.#changeCount += 1;
-  }
-
-  /** The shards that this primary has scanned, and their total snapshot space per branch. */
+  /** The shards that this primary has counted, and the sum of their counts. */
   counted(): PastCount {
-    const branches = new Map<number, SnapshotSpace>();
-    const shards: number[] = [];
-    for (const replica of this.#deps.replicas()) {
-      if (replica.role.is !== "primary") this.#counted.delete(replica);
-      const counted = this.#counted.get(replica);
-      if (counted === undefined) continue;
-      shards.push(replica.shard);
-      for (const [branch, space] of counted.space) {
-        if (!branches.has(branch)) branches.set(branch, new SnapshotSpace());
-        branches.get(branch)!.add(space);
-      }
-    }
-    return { shards, branches };
+    const counts = [...this.#deps.replicas()].flatMap((replica) => this.#countOf(replica) ?? []);
+    const last = this.#sum?.counts;
+    const isSame = last?.length === counts.length && counts.every((it, at) => it === last[at]);
+    if (!isSame) this.#sum = { counts, past: sumOf(counts) };
+    return this.#sum!.past;
+  }
+
+  /** Whether the counts include all that has happened before this time. */
+  reaches(atMs: number): boolean {
+    const led = [...this.#deps.replicas()].filter(({ role }) => role.is === "primary");
+    return led.every((replica) => this.#countOf(replica)?.recount.reaches(replica, atMs));
+  }
+
+  #countOf(replica: Replica): ShardCount | undefined {
+    const walk = this.#walkOf(replica);
+    return walk && this.#counted.get(walk);
   }
 
   *#countShard(replica: Replica): Count {
-    const changeCount = this.#changeCount;
-    const last = this.#counted.get(replica);
-    if (last?.changeCount === changeCount && !last.recount.isDue(replica)) return;
+    const walk = this.#walkOf(replica)!;
+    const last = this.#counted.get(walk);
+    if (last?.recount.isDue(replica) === false) return;
     const recount = new Recount(this.#deps, replica);
-    const space = new Map<number, SnapshotSpace>();
-    for (const branch of this.#branches.pastRead(this.#deps.state())) {
-      const isThere = [branch, pastBranch(branch)].some((own) => replica.mapped.has(own));
-      if (isThere) space.set(branch, yield* this.#count(replica, branch));
+    const changed = this.#changed.get(replica) ?? new Set();
+    this.#changed.set(replica, new Set());
+    const spaces = new Map<number, SnapshotSpace>();
+    const branches = this.#lines.in(this.#deps.state());
+    for (const branch of new Set(replica.mapped.keys().map(ownBranch))) {
+      const readers = branches.get(branch);
+      if (!readers || !(readers.needsPresent || replica.mapped.has(pastBranch(branch)))) continue;
+      const known = last?.spaces.get(branch);
+      const isSame = known?.readers.fingerprint === readers.fingerprint;
+      const isCurrent = isSame && !readsAny(readers, changed);
+      spaces.set(branch, isCurrent ? known : yield* countBranch(replica, readers));
     }
     recount.noteEnd();
-    this.#counted.set(replica, { space, changeCount, recount });
+    this.#counted.set(walk, { shard: replica.shard, spaces, recount });
   }
+}
 
-  *#count(replica: Replica, branch: number): Count<SnapshotSpace> {
-    const { table, shard, metadata } = replica;
-    const space = new SnapshotSpace();
-    const add = (records: readonly TableEntry[]) =>
-      space.addGrain(this.#branches, this.#deps.state(), branch, records);
+/** Whether one of these branches is the counted one, or may cover it. */
+function readsAny({ branch: counted, lines }: BranchLines, branches: ReadonlySet<number>): boolean {
+  return lines.some((line) => {
+    const stack = [line, ...line.origins].map(({ branch }) => branch);
+    return stack.slice(0, stack.indexOf(counted) + 1).some((branch) => branches.has(branch));
+  });
+}
+
+function* countBranch(replica: Replica, readers: BranchLines): Count<SnapshotSpace> {
+  const { table, shard, metadata } = replica;
+  const { branch } = readers;
+  const space = new SnapshotSpace(readers);
+  const add = (records: readonly TableEntry[]) =>
+    space.addGrain(records, (line) => seenUntil(replica, line, branch, records[0]!.grain));
+  const hasPast = replica.mapped.has(pastBranch(branch));
+  if (hasPast) {
     yield {
       branch: pastBranch(branch),
       take: (past) => {
@@ -80,16 +122,32 @@ export class SnapshotSpaceWalk {
         add([...past, ...present.map((found) => ({ ...found, branch, generation: 0 }))]);
       },
     };
-    // The current records of a live volume do not count as snapshot space.
-    if (this.#branches.isWritten(this.#deps.state(), branch)) return space;
-    yield {
-      branch,
-      take: (present) => {
-        const { grain } = present[0]!;
-        const past = table.lookupPast(shard, metadata.incarnation, pastBranch(branch), grain, 1, 1);
-        if (past.length === 0) add(present);
-      },
-    };
-    return space;
   }
+  if (readers.needsPresent) {
+    const isCounted = (grain: number) =>
+      hasPast &&
+      table.lookupPast(shard, metadata.incarnation, pastBranch(branch), grain, 1, 1).length > 0;
+    yield { branch, take: (present) => void (isCounted(present[0]!.grain) || add(present)) };
+  }
+  space.finish();
+  return space;
+}
+
+function sumOf(counts: readonly ShardCount[]): PastCount {
+  const spaces = counts.flatMap((count) => [...count.spaces.values()]);
+  const branches = new Map<number, BranchPast>();
+  const at = (branch: number) =>
+    branches.getOrInsert(branch, { bytes: 0, recoveryPointBytes: 0, snapshotBytes: new Map() });
+  for (const { readers, bytes, own } of spaces) {
+    if (bytes > 0) at(readers.branch).bytes += bytes;
+    for (const [{ branch }, { history, recoveryPointBytes, snapshotBytes }] of own) {
+      if (history.bytes === 0) continue;
+      const sum = at(branch);
+      sum.recoveryPointBytes += recoveryPointBytes;
+      for (const [generation, more] of snapshotBytes) {
+        sum.snapshotBytes.set(generation, (sum.snapshotBytes.get(generation) ?? 0) + more);
+      }
+    }
+  }
+  return { shards: counts.map(({ shard }) => shard), branches, spaces };
 }

@@ -6,11 +6,12 @@ import { cut } from "../../../test/testing/map/map-snapshots.ts";
 import { walkOn } from "../../../test/testing/map/walk-on.ts";
 import { noOwner } from "../../chunk/owner.ts";
 import { pastBranch } from "../../cluster/branch-numbers.ts";
-import { Branches } from "../../cluster/branches.ts";
+import { liveGeneration } from "../../cluster/branches.ts";
 import type { ClusterState, Point } from "../../cluster/cluster-state.ts";
 import { encodeRecoveryPoints } from "../../cluster/recovery-points.ts";
 import { lostKey } from "../../map/table/grain.ts";
 import { KiB } from "../../sizes.ts";
+import { ReadingLines } from "./reading-lines.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 import { SnapshotSpaceWalk } from "./snapshot-space-walk.ts";
 
@@ -47,7 +48,7 @@ function stateOf(readers: Readers) {
     recoveryPoints: encodeRecoveryPoints(times),
   };
   return {
-    volumes: { 1: volume(isWritten ? branch : 3, []), ...clone },
+    volumes: { 1: { ...volume(isWritten ? branch : 3, []), uuid: "uuid 1" }, ...clone },
     snapshots: [...taken, ...takenLater],
     journals: recoveryPoints.length === 0 ? {} : { "uuid 1": { lines: [line] } },
     deleted: {},
@@ -70,12 +71,23 @@ const past = (generation: number, value: ReturnType<typeof grain>) => {
 };
 const present = (value: ReturnType<typeof grain>) => ({ branch, grain: 0, generation: 0, value });
 
+type Records = Parameters<SnapshotSpace["addGrain"]>[0];
+
+/** Later branches have covered the sectors from 16 on in generation `coveredIn`. */
+function spaceOf(readers: Readers, records: Records, coveredIn = liveGeneration): SnapshotSpace {
+  const space = new SnapshotSpace(new ReadingLines().in(stateOf(readers)).get(branch)!);
+  space.addGrain(records, () => new Uint32Array(128).fill(liveGeneration).fill(coveredIn, 16));
+  space.finish();
+  return space;
+}
+
 /** Returns snapshot space in 4 KiB units: total, unique to recovery points, unique per snapshot. */
-function count(readers: Readers, ...records: Parameters<SnapshotSpace["addGrain"]>[3]) {
-  const space = new SnapshotSpace();
-  space.addGrain(new Branches(), stateOf(readers), branch, records);
-  const alone = [...space.snapshotBytes].map(([at, bytes]) => `${at}: ${bytes / (4 * KiB)}`);
-  return [space.bytes / (4 * KiB), space.recoveryPointBytes / (4 * KiB), ...alone];
+function count(readers: Readers, ...records: Records) {
+  const { bytes, own } = spaceOf(readers, records);
+  const alone = [...own.values()].flatMap(({ snapshotBytes }) => [...snapshotBytes]);
+  const journalBytes = [...own.values()].reduce((sum, it) => sum + it.recoveryPointBytes, 0);
+  const texts = alone.map(([at, bytes]) => `${at}: ${bytes / (4 * KiB)}`);
+  return [bytes / (4 * KiB), journalBytes / (4 * KiB), ...texts];
 }
 
 // Chunk 1 is still there. Chunk 2 was overwritten in generation 5, chunk 3 in generation 3.
@@ -106,23 +118,29 @@ test("data shared by two snapshots counts as unique to neither", () => {
   assert.deepEqual(count({ snapshots: [2, 3] }, ...records), [2, 0]);
 });
 
-test("data that a clone may also read give the snapshot an entry, but no bytes", () => {
-  assert.deepEqual(count({ snapshots: [3], cloned: 3 }, ...records), [2, 0, "3: 0"]);
+test("what a clone reads is shared, until it has covered that", () => {
+  assert.deepEqual(count({ snapshots: [3], cloned: 3 }, ...records), [2, 0]);
   assert.deepEqual(count({ snapshots: [3], cloned: 5 }, ...records), [2, 0, "3: 1"]);
+  const sharedBy = (coveredIn: number) =>
+    spaceOf({ snapshots: [3], cloned: 3 }, records, coveredIn).shared.bytes / (4 * KiB);
+  assert.deepEqual([sharedBy(liveGeneration), sharedBy(1)], [3, 2]);
 });
 
-test("data that one snapshot reads through an origin count under that origin", () => {
-  assert.deepEqual(count({ later: [3] }, ...records), [2, 0, "3: 2"]);
-  assert.deepEqual(count({ later: [3, 5] }, ...records), [2, 0, "3: 1", "5: 0"]);
-  for (const others of [
-    { later: [3, 3] },
-    { later: [], cloned: 3 },
-    { cloned: 3 },
-    { recoveryPoints: [3] },
-  ]) {
-    assert.deepEqual(count({ later: [3], ...others }, ...records), [2, 0, "3: 0"]);
-  }
-  assert.deepEqual(count({ later: [3], snapshots: [2, 3] }, ...records), [2, 0]);
+test("data that a snapshot reads through an origin count for that snapshot", () => {
+  assert.deepEqual(count({ later: [3] }, ...records), [2, 0, "1: 2"]);
+  assert.deepEqual(count({ later: [3, 5] }, ...records), [2, 0, "1: 1"]);
+  assert.deepEqual(count({ later: [3], recoveryPoints: [3] }, ...records), [2, 0]);
+});
+
+test("a deletion frees what none but its snapshots read, also after others have gone", () => {
+  const space = spaceOf({ snapshots: [2, 3, 5] }, records);
+  const freed = (deleted: string, exist = "235") =>
+    space.freedBy(new Set(deleted), new Set(exist)) / (4 * KiB);
+  assert.deepEqual(
+    ["2", "23", "35", "235"].map((ids) => freed(ids)),
+    [0, 1, 0, 2],
+  );
+  assert.deepEqual([freed("3", "35"), freed("5", "5")], [1, 1]);
 });
 
 test("a journal's recovery points are counted together as one reader", () => {
@@ -141,12 +159,13 @@ test("the snapshot space walk counts every grain once, including unchanged ones"
   const { platform, map } = cluster.nodes.get(1)!;
   const walk = new SnapshotSpaceWalk({
     platform,
+    map,
+    askedMs: () => platform.clock.nowMs(),
     replicas: () => map.replicas(),
     state: () => cluster.state(),
     walk: walkOn(cluster.nodes.get(1)!),
   });
   const counted = async () => {
-    walk.noteChange();
     await cluster.world.runFor(1000);
     const { shards, branches } = walk.counted();
     return [shards.length, ...[...branches].map(([, { bytes }]) => bytes / (4 * KiB))];
@@ -167,7 +186,5 @@ test("a chunk counts once, although thousands of versions repeat it throughout t
   const records = Array.from({ length: 10_000 }, (_, at) =>
     past(at + 1, { op: 1, generation: at, extents }),
   );
-  const space = new SnapshotSpace();
-  space.addGrain(new Branches(), stateOf({ snapshots: [2] }), branch, records);
-  assert.equal(space.bytes, 4 * KiB);
+  assert.equal(spaceOf({ snapshots: [2] }, records).bytes, 4 * KiB);
 });

@@ -13,6 +13,7 @@ test("a clone's size includes its origin's data, but not the origin's later writ
   const { platform, map } = cluster.nodes.get(1)!;
   const space = new VisibleSpace({
     platform,
+    askedMs: () => 0,
     replicas: () => map.replicas(),
     state: () => cluster.state(),
     walk: walkOn(cluster.nodes.get(1)!),
@@ -42,6 +43,7 @@ test("a clone's size stays right when GC drops the origin's records that it over
   const gc = { ...cluster.state().gc };
   const space = new VisibleSpace({
     platform: node.platform,
+    askedMs: () => 0,
     replicas: () => node.map.replicas(),
     state: () => ({ ...cluster.state(), gc }),
     walk: walkOn(node),

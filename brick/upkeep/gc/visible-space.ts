@@ -71,6 +71,16 @@ export class VisibleSpace {
       .filter((branch) => counts.some(({ clones }) => !clones.has(branch)));
   }
 
+  /** Whether the counts include all that has happened before this time. */
+  reaches(atMs: number): boolean {
+    return this.#led().every((replica) => {
+      const { clones } = this.#countsOf(replica);
+      return this.#clones().every(({ branch }) =>
+        clones.get(branch)?.recount.reaches(replica, atMs),
+      );
+    });
+  }
+
   #led(): Replica[] {
     return [...this.#deps.replicas()].filter(({ role }) => role.is === "primary");
   }

@@ -36,6 +36,8 @@ export class CompactionWalk extends ShardWalk {
   readonly ages: OpAges;
   /** The estimate for the whole shard. It can be negative before the first pass has ended. */
   total: Debt = { bytes: 0, hiddenBytes: 0 };
+  /** The hidden bytes of `total` that a snapshot or an origin keeps, as no pass has seen yet. */
+  keptBytes = 0;
   isCounted = false;
   /** What the running pass has met. `isPutOff`: a grain waits to be cold, or for idle time. */
   pass = newPass();
@@ -62,11 +64,15 @@ export class CompactionWalk extends ShardWalk {
   }
 
   /** Adds what a host's change has done to a record's debt. */
-  noteChange(nowMs: number, key: GrainKey, more: Debt): void {
+  noteChange(nowMs: number, key: GrainKey, more: Debt, keptBytes = 0): void {
     this.changedMs = nowMs;
     add(this.total, more);
     const { countedTo, found } = this.pass;
-    if (countedTo !== null && compareKeys(key, countedTo) <= 0) add(found, more);
+    this.keptBytes += keptBytes;
+    if (countedTo !== null && compareKeys(key, countedTo) <= 0) {
+      add(found, more);
+      this.pass.keptBytes += keptBytes;
+    }
     if (more.bytes === 0 && more.hiddenBytes === 0) return;
     this.#isChanged = true;
     this.#reviewBy(nowMs + this.#reviewEveryMs);
@@ -124,6 +130,7 @@ export class CompactionWalk extends ShardWalk {
     super.finish(nowMs);
     const { found, hasCompacted, hasFailed, wasPressed, wasAwaited, isPutOff } = this.pass;
     this.total = { ...found };
+    this.keptBytes = this.pass.keptBytes;
     this.isCounted = true;
     this.rank = nowMs;
     this.fruitlessCount = hasCompacted || !wasPressed ? 0 : this.fruitlessCount + 1;
@@ -152,6 +159,7 @@ export class CompactionWalk extends ShardWalk {
 function newPass() {
   return {
     found: { bytes: 0, hiddenBytes: 0 },
+    keptBytes: 0,
     /** The last record that `found` covers. */
     countedTo: null as GrainKey | null,
     /** Some grain has debt, or could get some when a snapshot or a copy goes. */

@@ -77,6 +77,7 @@ interface Totals extends CompactionNeed {
   readonly cluster: ClusterDebt;
   readonly debtBytes: number;
   readonly hiddenBytes: number;
+  readonly keptBytes: number;
   readonly excess: number;
 }
 
@@ -159,6 +160,7 @@ export class Compactor {
       cluster,
       debtBytes,
       hiddenBytes: sum("hiddenBytes"),
+      keptBytes: walks.reduce((bytes, { keptBytes }) => bytes + Math.max(0, keptBytes), 0),
       excess,
       ...need,
     };
@@ -195,10 +197,13 @@ export class Compactor {
     const covered = isClone ? (mappedInRecord(made) - mappedInRecord(old)) % sectorsPerGrain : 0;
     const coveredBytes = Math.max(0, covered) * sectorBytes * replica.view!.members.length;
     walk.pass.mayHaveDebt ||= isKept || isClone;
-    walk.noteChange(this.#nowMs(), key, {
+    const hiddenBytes = after.hiddenBytes - before.hiddenBytes;
+    const isPreserved = hiddenBytes !== 0 && preservedWith(replica, record) !== undefined;
+    const more = {
       bytes: after.bytes - before.bytes + coveredBytes,
-      hiddenBytes: after.hiddenBytes - before.hiddenBytes + coveredBytes,
-    });
+      hiddenBytes: hiddenBytes + coveredBytes,
+    };
+    walk.noteChange(this.#nowMs(), key, more, isPreserved ? more.hiddenBytes : coveredBytes);
   }
 
   async #visit(page: Page<CompactionWalk>): Promise<boolean> {

@@ -114,8 +114,8 @@ export class MapWalk {
   }
 
   /** Lets idle jobs look for work soon. */
-  wake(): void {
-    this.#polling.wake(wakeMs);
+  wake(delayMs = wakeMs): void {
+    this.#polling.wake(delayMs);
   }
 
   /** Resolves once the walk no longer reads the store. */

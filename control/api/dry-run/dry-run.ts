@@ -8,7 +8,8 @@ import { Admin } from "../admin/admin.ts";
 import { eventsAt } from "../admin/project-view.ts";
 import { outwaiting } from "../admin/refusal.ts";
 import type { Route } from "../admin/route.ts";
-import { about } from "../resources/fields.ts";
+import { about, bytes } from "../resources/fields.ts";
+import { freedBetween } from "../space/space-report.ts";
 import { DryRunEnd, standIn } from "./stand-in.ts";
 import { Trial } from "./trial.ts";
 
@@ -28,6 +29,7 @@ export const dryRunReply = z
     dryRun: z.literal(true),
     losses: about(z.array(z.string()), "what the call would delete or replace"),
     events: about(z.array(z.string()), "what it would add to the event log, beside the losses"),
+    freedBytes: about(bytes.optional(), "if it deletes snapshots: the space that this frees"),
   })
   .meta({ id: "DryRun" });
 export type DryRun = z.infer<typeof dryRunReply>;
@@ -75,7 +77,13 @@ async function tryOut(route: Route, real: Admin, input: Record<string, unknown>)
     .map(eventText)
     .filter((text) => !warnings.includes(text));
   const losses = [...outsideLosses, ...inState, ...warnings];
-  return { dryRun: true, losses: bounded(losses), events: bounded(events) };
+  const freed = states && (await freedBetween(real, states.before, states.after));
+  return {
+    dryRun: true,
+    losses: [...bounded(losses), ...(freed ? [freed.text] : [])],
+    events: bounded(events),
+    ...(freed?.bytes !== undefined && { freedBytes: freed.bytes }),
+  };
 }
 
 /** Labels and the names in a repository come from others, and the lines are shown in terminals. */

@@ -16,6 +16,7 @@ import { receiverRoutes } from "../receivers/receiver-routes.ts";
 import { siteRoutes } from "../sites/site-routes.ts";
 import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
 import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
+import { spaceRoutes } from "../space/space-routes.ts";
 import { volumeRoutes } from "../volumes/volume-routes.ts";
 
 /**
@@ -28,6 +29,7 @@ export const routes = withProblems(
     ...volumeRoutes,
     ...snapshotRoutes,
     ...snapshotDataRoutes,
+    ...spaceRoutes,
     ...repositoryRoutes,
     ...backupRoutes,
     ...siteRoutes,

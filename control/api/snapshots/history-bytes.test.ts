@@ -42,19 +42,3 @@ test("exclusive bytes are unknown until all shards of the volume are counted", (
   assert.equal(bytes.ofSnapshot(snapshot(3, ["a", 5], ["b", 1])), undefined);
   assert.equal(bytes.ofJournal("b", { lines: [] }), undefined);
 });
-
-test("bytes that are read through an origin count, and those that may be are not called 0", () => {
-  const bytes = new HistoryBytes(state, [report([0, 1], 4, [2, 48], [3, 0])]);
-  const figures = [2, 3, 4].map((generation) => {
-    const line = { branch: 5, origins: [{ branch: 4, generation }], sizeBytes: 1 };
-    return [
-      bytes.ofSnapshot({ volumes: { a: { ...line, generation: 1 } } }),
-      bytes.ofJournal("a", { lines: [{ ...line, recoveryPoints: "" }] }),
-    ];
-  });
-  assert.deepEqual(figures, [
-    [48, 48],
-    [undefined, undefined],
-    [0, 0],
-  ]);
-});

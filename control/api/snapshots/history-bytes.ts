@@ -2,7 +2,6 @@ import {
   type ClusterState,
   type JournalRecord,
   keptVolume,
-  type Point,
   type SnapshotRecord,
 } from "../../../brick/cluster/cluster-state.ts";
 import type { BrickStats } from "../../node/brick-stats.ts";
@@ -11,8 +10,7 @@ type BranchPast = BrickStats["past"]["branches"][number];
 
 /**
  * The bytes, before replication, that deleting a snapshot or journal would free. They are undefined
- * until the current primary of each of the volume's shards has counted them. They are undefined
- * in the place of 0 if data are shared with a later branch, which may have overwritten them.
+ * until the current primary of each of the volume's shards has counted them.
  */
 export class HistoryBytes {
   readonly #state: ClusterState;
@@ -30,10 +28,12 @@ export class HistoryBytes {
   /** The bytes that only this snapshot references. */
   ofSnapshot({ volumes }: Pick<SnapshotRecord, "volumes">): number | undefined {
     if (!this.#areCounted(Object.keys(volumes))) return undefined;
-    return this.#withPoints(
-      0,
-      Object.values(volumes).flatMap((part) => [part, ...part.origins]),
-    );
+    let sum = 0;
+    for (const { branch, generation } of Object.values(volumes)) {
+      for (const { snapshotBytes } of this.#branches.get(branch) ?? [])
+        sum += snapshotBytes.find(([at]) => at === generation)?.[1] ?? 0;
+    }
+    return sum;
   }
 
   /** The bytes that only the recovery points of this volume's journal reference. */
@@ -44,21 +44,7 @@ export class HistoryBytes {
       for (const { recoveryPointBytes } of this.#branches.get(branch) ?? [])
         sum += recoveryPointBytes;
     }
-    return this.#withPoints(
-      sum,
-      lines.flatMap(({ origins }) => origins),
-    );
-  }
-
-  /** Adds the bytes whose only reader reads one of the points. */
-  #withPoints(otherBytes: number, points: readonly Point[]): number | undefined {
-    const entries = points.flatMap(({ branch, generation }) =>
-      (this.#branches.get(branch) ?? []).flatMap(({ snapshotBytes }) =>
-        snapshotBytes.filter(([at]) => at === generation),
-      ),
-    );
-    const sum = entries.reduce((sum, [, bytes]) => sum + bytes, otherBytes);
-    return sum === 0 && entries.length > 0 ? undefined : sum;
+    return sum;
   }
 
   #areCounted(uuids: readonly string[]): boolean {

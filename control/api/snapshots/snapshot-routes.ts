@@ -2,7 +2,6 @@ import { z } from "zod";
 import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { hasLabel, labelled } from "../../../brick/cluster/records/labels.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
-import { listText } from "../../state/counted-text.ts";
 import {
   journalEveryMs,
   journalWindowMs,
@@ -12,15 +11,14 @@ import {
 import { clientId, projectName, snapshotName, volumeName } from "../../state/values.ts";
 import { newestFirst, pageInput, pageOf } from "../admin/lists.ts";
 import type { Step } from "../admin/one-change.ts";
-import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { jobIdField, startJob } from "../admin/start-job.ts";
 import { timeField } from "../read-time.ts";
 import { job, volume } from "../resources/cluster-resources.ts";
 import { about, listOf, time } from "../resources/fields.ts";
 import { journal, schedule, snapshot } from "../resources/snapshot-resources.ts";
+import { deleteSnapshots } from "../space/snapshot-deletion.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
-import { untilKeysAreGone } from "../volumes/volume-deletion.ts";
 import {
   forceField,
   ifSameAccess,
@@ -43,7 +41,6 @@ import {
   snapshotViews,
   takeSnapshot,
   uuidsOf,
-  volumeNames,
 } from "./snapshots.ts";
 
 export const volumesField = z
@@ -166,21 +163,8 @@ export const snapshotRoutes = {
     commands: ["snapshot delete"],
     input: choice,
     reply: snapshot,
-    act: async (admin, input) => {
-      const found = await chosenSnapshot(admin, input);
-      const members = volumeNames(admin.state, Object.keys(found.volumes));
-      if (input.volume !== undefined && members.length > 1) {
-        const message = `cannot delete snapshot ${found.name} of ${input.volume} alone: it is one snapshot of ${listText(members)}; to delete it for all, give only its id, ${found.id}`;
-        throw new Refusal("conflict", message);
-      }
-      const destroyed = Object.keys(found.volumes).flatMap(
-        (uuid) => admin.state.destroyed?.[uuid] ?? [],
-      );
-      const [was] = await snapshotViews(admin, [found]);
-      await admin.submit({ type: "deleteSnapshots", ids: [found.id], why: "asked" });
-      await untilKeysAreGone(admin, destroyed);
-      return was!;
-    },
+    act: async (admin, { name, volume }) =>
+      (await deleteSnapshots(admin, { names: [name], volume }))[0]!,
   }),
   "POST /v1/snapshots/{name}/lock": route({
     summary: "Protect a snapshot from deletion until a given time; a lock is never shortened",

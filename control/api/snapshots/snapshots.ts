@@ -72,10 +72,18 @@ export function isCalled({ name, id }: SnapshotRecord, given: string): boolean {
 
 /** Finds a snapshot in a fresh state. Refuses a name that fits none, or several. */
 export async function chosenSnapshot(admin: Admin, choice: SnapshotChoice) {
-  const { name, volume } = choice;
-  const found = (await snapshotsIn(admin, volume)).filter((snapshot) => isCalled(snapshot, name));
-  if (found.length === 0) throw new Refusal("not_found", `there is no snapshot ${name}`);
-  return onlySnapshot(admin.state, choice, found);
+  const all = await snapshotsIn(admin, choice.volume);
+  return namedSnapshot(admin.state, all, choice);
+}
+
+export function namedSnapshot(
+  state: ClusterState,
+  among: readonly SnapshotRecord[],
+  choice: SnapshotChoice,
+): SnapshotRecord {
+  const found = among.filter((snapshot) => isCalled(snapshot, choice.name));
+  if (found.length === 0) throw new Refusal("not_found", `there is no snapshot ${choice.name}`);
+  return onlySnapshot(state, choice, found);
 }
 
 /** The choice also fits a snapshot that has outlived an earlier volume of the same name. */

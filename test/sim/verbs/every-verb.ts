@@ -111,6 +111,11 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/snapshots/{name}": ofSnapshot,
   "POST /v1/snapshots/{name}/digests": ofSnapshot,
   "POST /v1/snapshots/{name}/delete": ofSnapshot,
+  "GET /v1/space": none,
+  "POST /v1/snapshots/delete": async (has) => {
+    const { name, ...choice } = await has.snapshot();
+    return { ...choice, names: [name] };
+  },
   "POST /v1/snapshots/{name}/lock": async (has) => ({
     ...(await has.snapshot()),
     until: until(has),

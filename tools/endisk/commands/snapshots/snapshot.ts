@@ -37,6 +37,7 @@ import {
   selectionText,
   withSelectorOptions,
 } from "./selector-options.ts";
+import { addSnapshotDelete } from "./snapshot-delete.ts";
 
 type VolumesOptions = AdminOptions & { volume?: string[] };
 type ScheduleOptions = VolumesOptions &
@@ -82,20 +83,7 @@ export function addSnapshot(endisk: Command): void {
     await waitForResult(options, started);
   });
 
-  withClusterOptions(
-    snapshot
-      .command("delete <NAME>")
-      .description("Delete a snapshot; clones of it stay as they are")
-      .option("--volume <VOLUME>", "needed if several volumes have a snapshot of that name"),
-  ).action(async (given: string, options: ChoiceOptions) => {
-    const choice = choiceOf(given, options);
-    await askAndPrint(
-      options,
-      "POST /v1/snapshots/{name}/delete",
-      choice,
-      ({ name, volumes }) => `snapshot ${name} of ${volumes.join(", ")} is deleted`,
-    );
-  });
+  addSnapshotDelete(snapshot);
 
   withClusterOptions(
     snapshot

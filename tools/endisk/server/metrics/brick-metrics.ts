@@ -65,7 +65,7 @@ export function brickMetrics(parts: {
   return {
     // This return type makes the compiler reject a missing metric.
     values: (): Record<MetricName, number> => {
-      const space = store.space();
+      const space = store.gauge.shownSpace();
       const { stats } = volumes;
       const { counters } = map;
       const network = wire()?.stats;
