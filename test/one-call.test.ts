@@ -12,6 +12,7 @@ import { codeFiles, type SourceFile } from "./testing/source-files.ts";
 
 /** The files and folders of tools/endisk/ that may send several changes, and why. */
 const inSteps: Readonly<Record<string, string>> = {
+  "commands/accounts/token-file-io.ts": "the certificate serves all later tokens too",
   "commands/bricks/setup-machine.ts": "it starts bricks between the calls, and a repeat goes on",
   "commands/claim.ts": "each claim is one call, and a repeat goes on with the others",
   "commands/proxmox/proxmox.ts": "a repeat uses the empty project and the certificate",

@@ -6,8 +6,9 @@ import { commandsUnder, fullName, helpOf } from "../../tools/endisk/command-line
 import { endiskCommands } from "../../tools/endisk/command-tree.ts";
 import { localCommands } from "../../tools/endisk/commands/local-commands.ts";
 import { exitCode } from "../../tools/exit-codes.ts";
-import { runClient, runEndisk } from "../harness/endisk-io.ts";
+import { endiskPath, runClient, runEndisk } from "../harness/endisk-io.ts";
 import { RealSites } from "../harness/real-sites-io.ts";
+import { runTool } from "../harness/run-tool-io.ts";
 
 /** The command line of a colleague, who has a token file and no folder of a brick. */
 
@@ -16,7 +17,7 @@ const { bern, oslo } = sites;
 const at = (name: string) => join(bern.folder, name);
 const write = (name: string, text: string) => writeFileSync(at(name), text, { mode: 0o600 });
 // The threads that run the commands copy the environment when they start.
-process.env.ENDISK_TOKEN_FILE = at("admin.token");
+process.env.ENDISK_API_TOKEN_FILE = at("admin.token");
 
 before(async () => {
   await sites.start();
@@ -25,7 +26,7 @@ before(async () => {
 after(() => sites.dispose());
 
 function runWith(file: string, line: string) {
-  return runEndisk(line.split(" "), { env: { ENDISK_TOKEN_FILE: at(file) } });
+  return runEndisk(line.split(" "), { env: { ENDISK_API_TOKEN_FILE: at(file) } });
 }
 
 test("a token file is confined to its role and project", async () => {
@@ -74,6 +75,24 @@ test("with --json, every kind of failure is JSON", async () => {
     assert.deepEqual([error, result.code], [{ code, exit }, exit], line);
     assert.ok(message.length > 10, line);
   }
+});
+
+/** Runs the first `count` blocks of shell commands in a guide. */
+async function follow(guide: string, count: number): Promise<string> {
+  const text = readFileSync(new URL(`../../docs/guides/${guide}`, import.meta.url), "utf8");
+  const blocks = [...text.matchAll(/^```sh\n(.*?)^```/gms)].slice(0, count).map(([, it]) => it);
+  const lines = [`set -e; cd ${bern.folder}; endisk() { ${endiskPath} "$@"; }`, ...blocks];
+  const commands = lines.join("\n").replace("10.0.0.1:3280", bern.api(1));
+  const { code, output } = await runTool("bash", ["-c", commands]);
+  assert.equal(code, 0, output);
+  return output;
+}
+
+test("the guides to scripts and to the API work as written", async () => {
+  const shown = await follow("scripts.md", 3);
+  assert.match(shown, /WWN 0x[0-9a-f]{32}$.*no host is logged in.*no backup.*^data +200GiB/ms);
+  const answers = (await follow("api.md", 1)).trim().split("\n");
+  assert.equal(JSON.parse(answers[2]!).deleted.name, "disk1", answers.join("\n"));
 });
 
 const host = "iqn.2026-11.example:host";

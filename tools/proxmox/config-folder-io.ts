@@ -3,7 +3,7 @@ import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { dirname, join } from "node:path";
 import type { z } from "zod";
-import { parseTokenText, tokenFile, tokenFileText } from "../endisk/client/token-file.ts";
+import { parseTokenText, tokenFile, tokenFileText } from "../endisk/command-line/token-file.ts";
 import { CommandError, exitCode } from "../exit-codes.ts";
 
 /**

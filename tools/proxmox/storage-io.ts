@@ -4,7 +4,7 @@ import { faultReply } from "../../control/api/api.ts";
 import { apiOver, warningsIn } from "../../control/api/client/api-call.ts";
 import { tokenSender, untrustedText } from "../../control/api/client/token-client-io.ts";
 import type { Protection } from "../../control/api/resources/cluster-resources.ts";
-import { apiAddressesAmong } from "../endisk/client/token-file.ts";
+import { apiAddressesAmong } from "../endisk/command-line/token-file.ts";
 import { protectionAmong, type Settings } from "../endisk/command-line/volume-settings.ts";
 import { CommandError, exitCode } from "../exit-codes.ts";
 import { bindToken, type Cluster, unwrap } from "./cluster.ts";

@@ -5,12 +5,17 @@ import { own, tokenNamed } from "../../../brick/cluster/records/accounts.ts";
 import type { ChapRecord } from "../../../brick/cluster/records/initiator-records.ts";
 import { parseSiteToken } from "../../site/site-token.ts";
 import { existingRepository } from "../backups/repositories.ts";
-import type { creatingRoutes } from "../client/api-call.ts";
-import { showHost } from "../hosts/host-routes.ts";
-import type { routes } from "../http/routes.ts";
-import { existingReceiver } from "../receivers/receiver-routes.ts";
+import type { creatingRoutes } from "../creating-routes.ts";
+import { type hostRoutes, showHost } from "../hosts/host-routes.ts";
+import type { accountRoutes } from "../accounts/account-routes.ts";
+import type { repositoryRoutes } from "../backups/backup-routes.ts";
+import type { mirrorRoutes } from "../mirrors/mirror-routes.ts";
+import type { projectRoutes } from "../projects/project-routes.ts";
+import type { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
+import type { volumeRoutes } from "../volumes/volume-routes.ts";
+import { existingReceiver, type receiverRoutes } from "../receivers/receiver-routes.ts";
 import { about, knownTime, timeOf } from "../resources/fields.ts";
-import { siteView } from "../sites/site-routes.ts";
+import { type siteRoutes, siteView } from "../sites/site-routes.ts";
 import { showSnapshot, uuidsOf } from "../snapshots/snapshots.ts";
 import { hostAddition } from "../volumes/chap-fields.ts";
 import type { Admin } from "./admin.ts";
@@ -23,12 +28,13 @@ import type { Route } from "./route.ts";
  * asked, and is refused with `exists` and the differences if not. Secrets are never shown again.
  */
 
+type Rows = typeof volumeRoutes & typeof snapshotRoutes & typeof mirrorRoutes & typeof projectRoutes & typeof hostRoutes & typeof siteRoutes & typeof accountRoutes & typeof repositoryRoutes & typeof receiverRoutes;
 type Name = (typeof creatingRoutes)[number];
-type Input<Of extends Name> = z.output<(typeof routes)[Of]["input"]>;
-type Reply<Of extends Name> = z.output<(typeof routes)[Of]["reply"]>;
+type Input<Of extends Name> = z.output<Rows[Of]["input"]>;
+type Reply<Of extends Name> = z.output<Rows[Of]["reply"]>;
 
 /** What has the name. `fields` has pairs of what it has, and of what the request asks for. */
-export interface Existing<Shown> {
+interface Existing<Shown> {
   readonly fields?: Readonly<Record<string, readonly [has: unknown, asked: unknown]>>;
   readonly show: () => Shown | Promise<Shown>;
 }

@@ -67,24 +67,6 @@ export function mayLose(route: string): boolean {
   return route.startsWith("POST") && !onlyAdding.test(route);
 }
 
-/** These routes create something with a name, and take `existOk` (admin/existing.ts). */
-export const creatingRoutes = [
-  "POST /v1/volumes",
-  "POST /v1/volumes/{name}/clone",
-  "POST /v1/snapshots",
-  "POST /v1/hosts",
-  "POST /v1/projects",
-  "POST /v1/repositories",
-  "POST /v1/mirrors",
-  "POST /v1/sites",
-  "POST /v1/receivers",
-  "POST /v1/api-tokens",
-] as const;
-
-export function isCreating(route: string): boolean {
-  return (creatingRoutes as readonly string[]).includes(route);
-}
-
 /** Whether a call with `existOk` has found what it would have created. */
 export function hasExisted(reply: unknown): boolean {
   return (reply as { existed?: true }).existed === true;

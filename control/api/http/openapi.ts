@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { capital } from "../../state/counted-text.ts";
 import { statusOfFault } from "../api.ts";
-import { isCreating } from "../client/api-call.ts";
+import { isCreating } from "../creating-routes.ts";
 import { dryRunField, dryRunReply, hasDryRun } from "../dry-run/dry-run.ts";
 import { fault } from "../resources/cluster-resources.ts";
 import { sessionKeyHeader } from "./caller.ts";

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
-import { creatingRoutes, hasExisted } from "../../../control/api/client/api-call.ts";
+import { hasExisted } from "../../../control/api/client/api-call.ts";
+import { creatingRoutes } from "../../../control/api/creating-routes.ts";
 import { routes } from "../../../control/api/http/routes.ts";
 import { commandsUnder, fullName } from "../../../tools/endisk/command-line/help.ts";
 import { endiskCommands } from "../../../tools/endisk/command-tree.ts";

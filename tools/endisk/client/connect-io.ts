@@ -4,10 +4,10 @@ import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { type ClusterOptions, findCluster, givenAddresses } from "./find-cluster-io.ts";
 import { startingBricks } from "./starting-bricks-io.ts";
-import { parseTokenText, type TokenFile, tokenFile } from "./token-file.ts";
+import { parseTokenText, type TokenFile, tokenFile } from "../command-line/token-file.ts";
 
 /**
- * A command calls its cluster with the token file that ENDISK_TOKEN_FILE names, and else with the
+ * A command calls its cluster with the token file that ENDISK_API_TOKEN_FILE names, and else with the
  * cluster secret. --data overrides the variable, as it does ENDISK_API.
  */
 
@@ -19,7 +19,7 @@ const tokenFiles = new Map<string, TokenFile>();
 
 /** Null if the command uses the cluster secret. */
 export function tokenInUse(options: ClusterOptions): TokenFile | null {
-  const path = process.env.ENDISK_TOKEN_FILE;
+  const path = process.env.ENDISK_API_TOKEN_FILE;
   if (!path || options.data !== undefined) return null;
   const file = tokenFiles.getOrInsertComputed(path, readTokenFile);
   return { ...file, addresses: givenAddresses(options) ?? file.addresses };
@@ -31,7 +31,7 @@ function readTokenFile(path: string): TokenFile {
     return parseTokenText(tokenFile, { text, path, writer: "endisk api-token add --out" });
   }
   // The value is not quoted, because it may be the token itself.
-  throw new CommandError(exitCode.refused, "the file that ENDISK_TOKEN_FILE names does not exist");
+  throw new CommandError(exitCode.refused, "the file that ENDISK_API_TOKEN_FILE names does not exist");
 }
 
 export function clusterAddresses(options: ClusterOptions): string[] {

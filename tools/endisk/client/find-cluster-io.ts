@@ -60,7 +60,7 @@ export function findCluster(options: ClusterOptions): FoundCluster {
       return { addresses, brickFolders: ours, ...found, ...othersIn(ours, found) };
     throw new CommandError(
       exitCode.refused,
-      `no cluster secret for ${addresses}: give the folder of one of its bricks with --data, or name a token file in ENDISK_TOKEN_FILE`,
+      `no cluster secret for ${addresses}: give the folder of one of its bricks with --data, or name a token file in ENDISK_API_TOKEN_FILE`,
     );
   }
   const bricks = bricksHere(options);
@@ -70,7 +70,7 @@ export function findCluster(options: ClusterOptions): FoundCluster {
   }
   if (found === null) {
     const [installed] = options.data === undefined && bricks.length === 0 ? installedBricks() : [];
-    const none = `no cluster in ${folder}: give --data DIR or --api HOST:PORT, or name a token file in ENDISK_TOKEN_FILE`;
+    const none = `no cluster in ${folder}: give --data DIR or --api HOST:PORT, or name a token file in ENDISK_API_TOKEN_FILE`;
     throw new CommandError(exitCode.unavailable, installed ? missingBrickText(installed) : none);
   }
   const identities = bricks.map((brick) => readIdentity(brick)!);

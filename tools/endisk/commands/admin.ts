@@ -6,11 +6,11 @@ import {
   type FieldsOf,
   hasExisted,
   type InputOf,
-  isCreating,
   type ReplyOf,
   type RouteName,
   warningsIn,
 } from "../../../control/api/client/api-call.ts";
+import { isCreating } from "../../../control/api/creating-routes.ts";
 import { CommandError, exitCode, FaultError } from "../../exit-codes.ts";
 import { connect } from "../client/connect-io.ts";
 import { type ClusterOptions, dataFolderDefault } from "../client/find-cluster-io.ts";

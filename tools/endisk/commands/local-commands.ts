@@ -21,7 +21,7 @@ export function explainLocalCommands(endisk: Command): void {
   for (const command of commandsUnder(endisk)) {
     const name = fullName(command).replace("endisk ", "");
     if (!Object.hasOwn(localCommands, name)) continue;
-    const text = `\n\`endisk ${name}\` works only on the machine where you run it, and ignores ENDISK_TOKEN_FILE:`;
+    const text = `\n\`endisk ${name}\` works only on the machine where you run it, not by a token file:`;
     command.addHelpText("after", `${text}\n${localCommands[name]}.`);
   }
 }

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import type { InputOf } from "../../../../control/api/client/api-call.ts";
 import { type CommandError, exitCode } from "../../../exit-codes.ts";
 import { NewFile } from "../../../linux/held-name-io.ts";
-import { apiAddressesAmong, type TokenFile, tokenFileText } from "../../client/token-file.ts";
+import { apiAddressesAmong, type TokenFile, tokenFileText } from "../../command-line/token-file.ts";
 import { UsageError } from "../../command-line/options.ts";
 import { type AdminOptions, ask } from "../admin.ts";
 

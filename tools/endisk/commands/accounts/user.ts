@@ -75,7 +75,7 @@ export function addApiToken(endisk: Command): void {
         return askAndPrint(options, "POST /v1/api-tokens", fields, (made) => made.token);
       }
       await saveToken(out, () => newTokenFile(options, fields));
-      const next = `copy ${out} to the other machine, and name it there in ENDISK_TOKEN_FILE`;
+      const next = `copy ${out} to the other machine, and name it there in ENDISK_API_TOKEN_FILE`;
       print(options, { name, file: out }, () => next);
     });
 
