@@ -126,8 +126,8 @@ export const transferMutants: readonly Mutant[] = [
     {
       name: "transfer: a copy is compared with itself",
       file: "tools/endisk/transfer/checked-copy-io.ts",
-      text: "openPieces(deps, copy.drive)",
-      instead: "openPieces(deps, source)",
+      text: "mapped(deps, copy.drive)",
+      instead: "mapped(deps, source.drive)",
       scenario: "a copy that does not read back as its source fails, and gets no name",
     },
   ]),

@@ -14,11 +14,12 @@ import {
   type ImageFormat,
   imageFormats,
 } from "../../tools/endisk/transfer/image-checks.ts";
-import { importImage } from "../../tools/endisk/transfer/import-io.ts";
+import { importImage, importOva } from "../../tools/endisk/transfer/import-io.ts";
+import { ovaMembers, writeOva } from "../../tools/endisk/transfer/testing/ova-io.ts";
 import type { TransferDeps } from "../../tools/endisk/transfer/transfer-io.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
-import { run, startTool } from "../harness/run-tool-io.ts";
+import { qemuIo, run, startTool } from "../harness/run-tool-io.ts";
 import { isRelease } from "../tiers/run-size.ts";
 
 /** Imports and exports with the real `qemu-img`. Most calls skip the start of a new process. */
@@ -106,6 +107,37 @@ test("an image goes in and out, and stays identical and sparse", async () => {
   assert.equal(last.limits?.iops, 9000);
   assert.ok(last.usedBytes < 8 * MiB, `${last.usedBytes}`);
   assert.deepEqual(await temporaries(), []);
+});
+
+test("an OVA becomes a volume for each disk, or none at all", async () => {
+  const stream = ["--format", "vmdk-stream", "--data", cluster.data];
+  const said = await run(endiskPath, "volume", "export", "to-qcow2", at("s.vmdk"), ...stream);
+  const lines = said.match(/^(?:export|check): .* of 4[.\d]*MiB \(\d+ %\)/gm) ?? [];
+  assert.ok(lines.length >= 2 && lines.length <= 10, said);
+  const disks = { "a.vmdk": fs.readFileSync(at("s.vmdk")), "b.img": Buffer.alloc(MiB, "two") };
+  await writeOva(at("vm.ova"), ovaMembers(disks));
+  let createdCount = 0;
+  const failing: TransferDeps = {
+    ...deps,
+    ask: (route, ...fields) => {
+      if (route === "POST /v1/volumes") createdCount += 1;
+      if (createdCount === 2 && route === "POST /v1/volumes") throw new Error("no second one");
+      return deps.ask(route, ...fields);
+    },
+  };
+  const request = { file: at("vm.ova"), format: null, sizeBytes: null, volume: { name: "vm" } };
+  await assert.rejects(importOva(failing, request), /no second one/);
+  assert.deepEqual(await temporaries(), []);
+  await cluster.endisk("volume", "import", "vm", at("vm.ova"));
+  await run("qemu-img", "compare", "-f", "raw", at("source.raw"), cluster.url(1, "vm-1"));
+  const second = await cluster.callApi("GET /v1/volumes/{name}", { name: "vm-2" });
+  assert.equal(second.sizeBytes, MiB);
+});
+
+test("QEMU opens a volume of 1 PiB, and writes its last sector", async () => {
+  await cluster.callApi("POST /v1/volumes", { name: "huge", sizeBytes: 2 ** 50 });
+  const last = `-P 9 ${2 ** 50 - 512} 512`;
+  await qemuIo(cluster.url(1, "huge"), `write ${last}`, `read ${last}`);
 });
 
 test("an export has the snapshot's state, or else the present one", async () => {
@@ -288,7 +320,7 @@ test("after kill -9 no volume has the name, and prune removes the rest, but no r
 });
 
 test("an import whose brick stays down gives up, and cleans up at another brick", async () => {
-  const progress = (share: number) => void (share > 0 && cluster.isRunning(1) && cluster.kill(1));
+  const progress = (bytes: number) => void (bytes > 0 && cluster.isRunning(1) && cluster.kill(1));
   const request = { file: at("large.raw"), format: null, sizeBytes: null, volume: { name: "cut" } };
   const call = importImage({ ...deps, progress, brickDownMsMax: 500 }, request);
   await assertFails(call, 3, /brick 1, whose portal was in use, has been down/);

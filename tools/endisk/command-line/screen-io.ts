@@ -1,3 +1,4 @@
+import { percentDone, progressText } from "../../../brick/metrics/progress.ts";
 import { fittedText } from "./fitted-text.ts";
 
 /**
@@ -22,6 +23,29 @@ interface ProgressLine {
 }
 
 let lastStep = "";
+/** A log gets a line when a job begins, and then one for each quarter. */
+const percentPerLine = 25;
+
+/** Shows how far a job has got with its bytes. `remark` follows the figures. */
+export function showBytes(
+  what: string,
+  progress: Parameters<typeof progressText>[0],
+  remark = "",
+): void {
+  const step = `${what} ${Math.floor(percentDone(progress) / percentPerLine)}${remark}`;
+  showProgress({ text: `${what}: ${progressText(progress)}${remark}`, step });
+}
+
+/** Returns a function that shows a job of this process, with the rate since its first call. */
+export function byteMeter(what: string): (doneBytes: number, totalBytes: number) => void {
+  let first: { doneBytes: number; atMs: number } | undefined;
+  return (doneBytes, totalBytes) => {
+    first ??= { doneBytes, atMs: performance.now() };
+    const seconds = Math.max(1, performance.now() - first.atMs) / 1000;
+    const bytesPerSecond = (doneBytes - first.doneBytes) / seconds;
+    if (totalBytes > 0) showBytes(what, { doneBytes, totalBytes, bytesPerSecond });
+  };
+}
 
 /** Updates the progress line on standard error. Null clears it. */
 export function showProgress(line: ProgressLine | null): void {

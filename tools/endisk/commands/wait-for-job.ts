@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { percentDone, progressText } from "../../../brick/metrics/progress.ts";
 import type {
   Brick,
   Job,
@@ -9,7 +8,7 @@ import type {
 } from "../../../control/api/resources/cluster-resources.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { sayNote } from "../command-line/output-io.ts";
-import { showProgress } from "../command-line/screen-io.ts";
+import { showBytes, showProgress } from "../command-line/screen-io.ts";
 import { type AdminOptions, askPatiently } from "./admin.ts";
 
 /** `--wait`: shows the progress of a job until it has ended. */
@@ -129,8 +128,7 @@ async function pollUntil<Result>(
 
 export function showJob(job: Shown): void {
   const waits = job.waitsFor === undefined ? "" : `; it waits: ${job.waitsFor}`;
-  const text = `${job.what}: ${progressText(job)}${waits}`;
-  showProgress({ text, step: `${job.what} ${percentDone(job)}${waits}` });
+  showBytes(job.what, job, waits);
 }
 
 /** On Ctrl-C, notes that the job continues in the cluster. Returns a function to undo this. */

@@ -1,7 +1,7 @@
-import { MiB } from "../../../brick/sizes.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { openDrive, relayDrive } from "./drive-reader-io.ts";
-import { type Drive, mapDrive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
+import { piecesOf, unionOf } from "./data-ranges.ts";
+import { openDrive, readBytesMax, relayDrive } from "./drive-reader-io.ts";
+import { type Drive, type DriveMap, mapDrive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
 
 /**
  * A copy is compared with its source before a command succeeds. `qemu-img compare` asks a volume
@@ -9,32 +9,38 @@ import { type Drive, mapDrive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
  * disks once, and reads only the pieces that may have data.
  */
 
-const pieceBytes = 2 * MiB;
+export interface MappedDrive {
+  readonly drive: Drive;
+  readonly map: DriveMap;
+}
 
-/** Reads a drive in pieces. Those that lie in a hole are views of one buffer, and cost nothing. */
-export async function openPieces(deps: QemuDeps, drive: Drive) {
-  const hasData: boolean[] = [];
-  let sizeBytes = 0;
-  await mapDrive(deps, drive, ({ start, length, zero }) => {
-    sizeBytes = start + length;
-    if (zero) return;
-    for (let at = Math.floor(start / pieceBytes); at * pieceBytes < sizeBytes; at += 1)
-      hasData[at] = true;
-  });
-  const reader = await openDrive(deps, drive);
-  const zeros = Buffer.alloc(pieceBytes);
-  return {
-    sizeBytes,
-    hasData: (offsetBytes: number) => hasData[offsetBytes / pieceBytes] === true,
-    /** `offsetBytes` is 0, or the end of another piece. */
-    read: async (offsetBytes: number) => {
-      deps.signal?.throwIfAborted();
-      const lengthBytes = Math.min(pieceBytes, sizeBytes - offsetBytes);
-      if (hasData[offsetBytes / pieceBytes]) return reader.read(offsetBytes, lengthBytes);
-      return zeros.subarray(0, lengthBytes);
-    },
-    [Symbol.asyncDispose]: reader[Symbol.asyncDispose],
-  };
+export async function mapped(deps: QemuDeps, drive: Drive): Promise<MappedDrive> {
+  return { drive, map: await mapDrive(deps, drive) };
+}
+
+/**
+ * Yields the pieces of a drive that lie in `ranges`, in order. Those in a hole cost nothing. Each
+ * piece overwrites the bytes of the one before.
+ */
+export async function* readPieces(
+  deps: QemuDeps,
+  { drive, map }: MappedDrive,
+  { ranges, sizeBytes }: Omit<DriveMap, "dataBytes"> = map,
+) {
+  await using reader = await openDrive(deps, drive);
+  const zeros = Buffer.alloc(readBytesMax);
+  let next = 0;
+  for (const { offsetBytes, lengthBytes, share } of piecesOf(ranges, sizeBytes, readBytesMax)) {
+    deps.signal?.throwIfAborted();
+    while (next < map.ranges.length && map.ranges[next]![1] <= offsetBytes) next += 1;
+    const hasData = next < map.ranges.length && map.ranges[next]![0] < offsetBytes + lengthBytes;
+    const bytes = hasData ? await reader.read(offsetBytes, lengthBytes) : zeros;
+    yield {
+      offsetBytes,
+      bytes: bytes.subarray(0, lengthBytes),
+      doneBytes: Math.floor(share * map.dataBytes),
+    };
+  }
 }
 
 /**
@@ -43,31 +49,42 @@ export async function openPieces(deps: QemuDeps, drive: Drive) {
  */
 export async function copyChecked(
   deps: QemuDeps,
-  source: Drive,
+  source: MappedDrive,
   copy: { drive: Drive; args: readonly string[]; flush?(): Promise<void> },
 ): Promise<void> {
-  deps.progress?.(0);
+  const { sizeBytes, dataBytes } = source.map;
+  deps.progress?.(0, dataBytes);
   await convert(deps, source, copy.args);
   await copy.flush?.();
-  await using old = await openPieces(deps, source);
-  await using made = await openPieces(deps, copy.drive);
-  if (made.sizeBytes < old.sizeBytes) throw difference(made.sizeBytes);
-  for (let at = 0; at < old.sizeBytes; at += pieceBytes) {
-    if (!old.hasData(at) && !made.hasData(at)) continue;
-    const [wanted, found] = await Promise.all([old.read(at), made.read(at)]);
-    if (!wanted.equals(found.subarray(0, wanted.length))) {
-      throw difference(at + wanted.findIndex((byte, index) => byte !== found[index]));
+  const made = await mapped(deps, copy.drive);
+  if (made.map.sizeBytes < sizeBytes) throw difference(made.map.sizeBytes);
+  const both = { sizeBytes, ranges: unionOf(source.map.ranges, made.map.ranges) };
+  await using oldPieces = readPieces(deps, source, both);
+  await using madePieces = readPieces(deps, made, both);
+  for (;;) {
+    const [old, copied] = await Promise.all([oldPieces.next(), madePieces.next()]);
+    if (old.done) return;
+    const { offsetBytes, bytes: wanted, doneBytes } = old.value;
+    const found = copied.value!.bytes;
+    if (!wanted.equals(found)) {
+      throw difference(offsetBytes + wanted.findIndex((byte, index) => byte !== found[index]));
     }
-    deps.progress?.(0.5 + at / old.sizeBytes / 2);
+    deps.progress?.(doneBytes, dataBytes, true);
   }
 }
 
-async function convert(deps: QemuDeps, source: Drive, args: readonly string[]): Promise<void> {
+async function convert(
+  deps: QemuDeps,
+  { drive: source, map }: MappedDrive,
+  args: readonly string[],
+) {
   await using relay = source.sandbox && (await relayDrive(deps, source, source.sandbox));
   const drive = relay?.drive ?? source;
   await runQemu(deps, "qemu-img convert", { drive, args: ["-p", ...args] }, (line) => {
     const percent = /[\d.]+(?=\/100%)/.exec(line)?.[0];
-    if (percent !== undefined) deps.progress?.(Number(percent) / 200);
+    // QEMU counts only what has data.
+    if (percent)
+      deps.progress?.(Math.floor((Number(percent) / 100) * map.dataBytes), map.dataBytes);
   }).catch((error: Error) => {
     // `qemu-nbd` hangs up at its first failed read, so the offsets in the error are wrong.
     if (!relay || !/error while reading/.test(error.message)) throw error;

@@ -13,11 +13,11 @@ import { failureOf } from "../command-line/failure.ts";
 import { UsageError } from "../command-line/options.ts";
 import { masterKeyFileName } from "../keys/key-files-io.ts";
 import { sealedKeysFileName } from "../keys/sealed-keys.ts";
-import { copyChecked } from "./checked-copy-io.ts";
-import type { Destination } from "./destination-options.ts";
+import { copyChecked, type MappedDrive, mapped } from "./checked-copy-io.ts";
+import { type Destination, subformats } from "./destination-options.ts";
 import { driverOf } from "./image-checks.ts";
 import { heldPath, namelessFile, openUnused } from "./local-disk-io.ts";
-import { type Drive, imageDrive, type QemuDeps, requireQemuImg } from "./qemu-img-io.ts";
+import { imageDrive, type QemuDeps, requireQemuImg } from "./qemu-img-io.ts";
 import {
   flushToDisk,
   type RawTarget,
@@ -38,7 +38,7 @@ export interface OutgoingDisk {
   /** Makes the target read as the disk. */
   writeRaw(target: RawTarget): Promise<void>;
   /** Present if `qemu-img` can read the disk. Then only streams need `writeRaw`. */
-  readonly drive?: Drive;
+  readonly source?: MappedDrive;
   /** `writeRaw` skips what the target has. So a raw file is written in place, and never removed. */
   readonly isResumable?: true;
 }
@@ -176,11 +176,11 @@ async function writeDevice(deps: Deps, disk: OutgoingDisk, path: string): Promis
     const message = `${path} has ${has}, and the volume ${needs}: choose a larger disk, or a file`;
     throw new CommandError(exitCode.conflict, message);
   }
-  if (disk.drive === undefined) await writeChecked(file, { path, isNew: false }, disk.writeRaw);
+  if (disk.source === undefined) await writeChecked(file, { path, isNew: false }, disk.writeRaw);
   else {
     const drive = imageDrive(heldPath(file), "raw");
     const args = ["-n", "-O", "raw", heldPath(file)];
-    await copyChecked(deps, disk.drive, { drive, args, flush: () => flushToDisk(file) });
+    await copyChecked(deps, disk.source, { drive, args, flush: () => flushToDisk(file) });
   }
   const layout = layoutOf(await readAt(file, 0, layoutBytes));
   for (const fault of layoutFaults(layout, sizeBytes, sectorBytes)) deps.note(fault);
@@ -200,18 +200,20 @@ async function writeInPlace(disk: OutgoingDisk, path: string, isNew: boolean): P
 /** The file gets its name last, so a file of that name is always complete. */
 async function writeImage(deps: Deps, disk: OutgoingDisk, to: Destination): Promise<void> {
   const { file: path, format } = to;
-  const needsRawCopy = disk.drive === undefined && format !== "raw";
+  const needsRawCopy = disk.source === undefined && format !== "raw";
   requireFreeSpace(dirname(path), (await disk.dataBytes()) * (needsRawCopy ? 2 : 1), spaceAdvice);
   await inPrivateFolder(path, async (unfinished, file) => {
     await using rawCopy = needsRawCopy ? await namelessFile(dirname(unfinished)) : null;
     const raw = rawCopy ?? (format === "raw" ? file : null);
     await raw?.truncate(disk.sizeBytes);
-    if (disk.drive === undefined) await writeChecked(raw!, { path, isNew: true }, disk.writeRaw);
-    const source = rawCopy === null ? disk.drive : imageDrive(heldPath(rawCopy), "raw");
+    if (disk.source === undefined) await writeChecked(raw!, { path, isNew: true }, disk.writeRaw);
+    const source =
+      rawCopy === null ? disk.source : await mapped(deps, imageDrive(heldPath(rawCopy), "raw"));
     if (source !== undefined) {
       // A VHD would be rounded up to whole cylinders.
       const exactly = format === "vhd" ? ["-o", "force_size=on"] : [];
-      const args = ["-O", driverOf(format), ...exactly, unfinished];
+      const variant = to.subformat ? ["-o", subformats[to.subformat].options] : [];
+      const args = ["-O", driverOf(format), ...exactly, ...variant, unfinished];
       const drive = imageDrive(unfinished, format);
       await copyChecked(deps, source, { drive, args, flush: () => flushToDisk(file) });
     }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
 import { run, startTool } from "../../../test/harness/run-tool-io.ts";
+import { mapped } from "./checked-copy-io.ts";
 import { checkDestination, type OutgoingDisk, writeDisk } from "./destination-io.ts";
 import { destinationOf } from "./destination-options.ts";
 import { driverOf, imageFormats } from "./image-checks.ts";
@@ -22,7 +23,10 @@ const rescued: OutgoingDisk = {
   writeRaw: (target) => target.write(0, bytes),
 };
 const restored: OutgoingDisk = { ...rescued, isResumable: true };
-const exported: OutgoingDisk = { ...rescued, drive: imageDrive(at("disk"), "raw") };
+const exported: OutgoingDisk = {
+  ...rescued,
+  source: await mapped({}, imageDrive(at("disk"), "raw")),
+};
 const disks = [rescued, restored, exported];
 const write = async (disk: OutgoingDisk, file: string, overwrite = false) =>
   writeDisk({ note: assert.fail }, disk, destinationOf(file, { overwrite }));
@@ -35,6 +39,20 @@ test("a disk is written in the format that the file's ending names", async () =>
     assert.equal(said, "Images are identical.\n");
   }
   await assert.rejects(write(restored, at("out.img.gz")), /does not write what the ending/);
+});
+
+test("a VMDK can be stream-optimised, and a VHD fixed", async () => {
+  for (const [format, file] of [
+    ["vmdk-stream", "s.vmdk"],
+    ["vhd-fixed", "f.vhd"],
+  ] as const) {
+    const to = destinationOf(at(file), { format });
+    await writeDisk({ note: assert.fail }, exported, to);
+    await run("qemu-img", "compare", "-F", driverOf(to.format), at("disk"), to.file);
+  }
+  assert.match(fs.readFileSync(at("s.vmdk"), "latin1"), /createType="streamOptimized"/);
+  const fixed = fs.readFileSync(at("f.vhd"));
+  assert.ok(fixed.length === MiB + 512 && fixed.subarray(0, MiB).equals(bytes));
 });
 
 test("a destination that exists, is in use or is too small is refused, and stays as it is", async (t) => {

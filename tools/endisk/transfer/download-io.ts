@@ -41,23 +41,28 @@ export function shownUrl(source: string): string | null {
   return url && `${url.origin}${url.pathname}`;
 }
 
-/**
- * Copies a URL, ("-") standard input, or a file that is `opened` already into an empty file.
- * Rejects with a CommandError.
- */
-export async function download(
+/** The bytes of a URL, of ("-") standard input, or of a file that is `opened` already. */
+export async function* partsOf(
   source: string,
-  { file, ...staging }: Staging & { file: FileHandle },
+  staging: Staging,
   signal: AbortSignal,
   opened?: FileHandle,
-) {
+): AsyncIterable<Uint8Array> {
   if (source === "-" && process.stdin.isTTY) {
     throw new UsageError("- reads the image from standard input: pipe it into this command");
   }
+  const local = source === "-" ? process.stdin : opened?.createReadStream();
+  yield* local ? addAbortSignal(signal, local) : await bodyOf(source, staging, signal);
+}
+
+/** Copies the parts of `source` into an empty file. Rejects with a CommandError or a UsageError. */
+export async function download(
+  source: string,
+  parts: AsyncIterable<Uint8Array>,
+  { file, ...staging }: Staging & { file: FileHandle },
+) {
   let [sizeBytes, dataBytes] = [0, 0];
   try {
-    const local = source === "-" ? process.stdin : opened?.createReadStream();
-    const parts = local ? addAbortSignal(signal, local) : await bodyOf(source, staging, signal);
     for await (const part of parts) {
       const bytes = Buffer.from(part);
       if (!isZero(bytes)) {
@@ -72,7 +77,7 @@ export async function download(
     }
     await file.truncate(sizeBytes);
   } catch (error) {
-    if (error instanceof CommandError) throw error;
+    if (error instanceof CommandError || error instanceof UsageError) throw error;
     const name = source === "-" ? "standard input" : (shownUrl(source) ?? source);
     const what = `copying ${name} to ${staging.folder}`;
     const isFull = (error as NodeJS.ErrnoException).code === "ENOSPC";

@@ -1,10 +1,12 @@
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { connect, type Socket } from "node:net";
+import { connect, type IpcNetConnectOpts, type OnReadOpts, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getSystemErrorMessage } from "node:util";
+import { assert } from "../../../brick/assert.ts";
+import { MiB } from "../../../brick/sizes.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { connectionFd, type Drive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
 import type { Sandbox } from "./sandbox-io.ts";
@@ -21,19 +23,25 @@ const exportRequest = Buffer.from("\0\0\0\x03IHAVEOPT\0\0\0\x01\0\0\0\0", "latin
 const exportReplyBytes = 10;
 const requestMagic = 0x25609513;
 const replyBytes = 16;
+export const readBytesMax = 2 * MiB;
 
 export interface DriveReader extends AsyncDisposable {
-  /** Reads at most 32 MiB. Rejects with the signal's reason, or with a CommandError. */
+  /**
+   * Reads at most `readBytesMax`. The next read overwrites the result. Rejects with the signal's
+   * reason, or with a CommandError.
+   */
   read(offsetBytes: number, lengthBytes: number): Promise<Buffer>;
 }
 
 /** Starts `qemu-nbd`, and connects to it. Nothing has been read from the socket. */
-async function serve(deps: QemuDeps, drive: Drive) {
+async function serve(deps: QemuDeps, drive: Drive, onread?: OnReadOpts) {
   const folder = mkdtempSync(join(tmpdir(), "endisk-"));
   const path = join(folder, "nbd");
   const args = ["--read-only", "--socket", path];
   const ended = runQemu(deps, "qemu-nbd", { drive, args, socketFolder: folder });
-  const socket = await connectTo(path, ended).finally(() => rmSync(folder, { recursive: true }));
+  const socket = await connectTo({ path, onread }, ended).finally(() =>
+    rmSync(folder, { recursive: true }),
+  );
   return { socket, ended };
 }
 
@@ -57,34 +65,45 @@ export async function relayDrive(deps: QemuDeps, drive: Drive, sandbox: Sandbox)
 }
 
 export async function openDrive(deps: QemuDeps, drive: Drive): Promise<DriveReader> {
-  const { socket, ended } = await serve(deps, drive);
-  const parts = socket[Symbol.asyncIterator]();
-  let rest = Buffer.alloc(0);
-  const take = async (wantedBytes: number) => {
-    const taken = [rest];
-    for (let hasBytes = rest.length; hasBytes < wantedBytes; hasBytes += taken.at(-1)!.length) {
-      const part = (await parts.next().catch(() => null))?.value;
-      if (!part) throw await ended.then(() => failure("it has ended"));
-      taken.push(part);
-    }
-    const all = Buffer.concat(taken);
-    rest = all.subarray(wantedBytes);
-    return all.subarray(0, wantedBytes);
+  // Each answer arrives right in this buffer, which spares two copies of all data.
+  const answer = Buffer.allocUnsafeSlow(replyBytes + readBytesMax);
+  let [filledBytes, wantedBytes] = [0, 0];
+  let arrival = Promise.withResolvers<void>();
+  const errno = () => answer.readUInt32BE(4);
+  let isReading = false;
+  const { socket, ended } = await serve(deps, drive, {
+    buffer: () => answer.subarray(filledBytes),
+    callback: (arrivedBytes) => {
+      filledBytes += arrivedBytes;
+      if (filledBytes >= wantedBytes || (isReading && filledBytes >= replyBytes && errno() !== 0)) {
+        filledBytes = 0;
+        arrival.resolve();
+      }
+      return true;
+    },
+  });
+  socket.on("close", () => arrival.resolve());
+  const exchange = async (request: Buffer | null, answerBytes: number) => {
+    [wantedBytes, arrival] = [answerBytes, Promise.withResolvers()];
+    if (request === null) socket.resume();
+    else socket.write(request);
+    if (!socket.destroyed) await arrival.promise;
+    if (socket.destroyed) throw await ended.then(() => failure("it has ended"));
   };
-  await take(greetingBytes);
-  socket.write(exportRequest);
-  await take(exportReplyBytes);
+  await exchange(null, greetingBytes);
+  await exchange(exportRequest, exportReplyBytes);
+  isReading = true;
   return {
     read: async (offsetBytes, lengthBytes) => {
+      assert(lengthBytes <= readBytesMax);
       // magic[4] flags[2] type[2]=0 cookie[8] offset[8] length[4]
       const request = Buffer.alloc(28);
       request.writeUInt32BE(requestMagic);
       request.writeBigUInt64BE(BigInt(offsetBytes), 16);
       request.writeUInt32BE(lengthBytes, 24);
-      socket.write(request);
-      const errno = (await take(replyBytes)).readUInt32BE(4);
-      if (errno === 0) return take(lengthBytes);
-      throw failure(`${getSystemErrorMessage(-errno)} in ${lengthBytes} bytes at ${offsetBytes}`);
+      await exchange(request, replyBytes + lengthBytes);
+      if (errno() === 0) return answer.subarray(replyBytes, replyBytes + lengthBytes);
+      throw failure(`${getSystemErrorMessage(-errno())} in ${lengthBytes} bytes at ${offsetBytes}`);
     },
     [Symbol.asyncDispose]: async () => {
       // The server ends with its only client.
@@ -98,10 +117,10 @@ function failure(why: string): CommandError {
   return new CommandError(exitCode.failed, `qemu-nbd cannot read the disk: ${why}`);
 }
 
-async function connectTo(path: string, ended: Promise<void>): Promise<Socket> {
+async function connectTo(to: IpcNetConnectOpts, ended: Promise<void>): Promise<Socket> {
   for (;;) {
     if (!(await Promise.race([ended, sleep(connectEveryMs, true)]))) throw failure("it has ended");
-    const socket = connect(path)
+    const socket = connect(to)
       .pause()
       .on("error", () => {});
     if (await once(socket, "connect").catch(() => false)) return socket;

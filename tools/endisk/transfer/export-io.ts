@@ -1,8 +1,8 @@
-import { openPieces } from "./checked-copy-io.ts";
+import { type MappedDrive, mapped, readPieces } from "./checked-copy-io.ts";
 import { checkDestination, type OutgoingDisk, writeDisk } from "./destination-io.ts";
 import type { Destination } from "./destination-options.ts";
-import { type Drive, mapDrive, type QemuDeps, requireQemuImg } from "./qemu-img-io.ts";
-import type { RawTarget } from "./raw-target-io.ts";
+import { type QemuDeps, requireQemuImg } from "./qemu-img-io.ts";
+import { type RawTarget, writeZeros } from "./raw-target-io.ts";
 import { asHost, type TransferDeps, withTransfer } from "./transfer-io.ts";
 
 export interface ExportRequest extends Destination {
@@ -17,28 +17,31 @@ export async function exportImage(deps: TransferDeps, request: ExportRequest) {
   const { name, snapshot, at } = request;
   await checkDestination(request);
   await requireQemuImg();
-  return withTransfer(deps, "export", name, async (names) => {
+  return withTransfer(deps, "export", [name], async ([own]) => {
+    const names = own!;
     const clone = { name, snapshot, at, as: names.volume, uuid: names.id };
     // The clone is the cluster's own: no quota counts it, and no tenant can use it.
     const access = { readOnly: true, loopback: false, project: null } as const;
     const made = await deps.ask("POST /v1/volumes/{name}/clone", { ...clone, ...access });
     const { sizeBytes } = made.volume;
-    await asHost(deps, names, made.volume, (host, drive) =>
-      writeDisk(host, outgoingDisk(host, drive, sizeBytes), request),
+    await asHost(deps, names, made.volume, async (host, drive) =>
+      writeDisk(host, outgoingDisk(host, await mapped(host, drive)), request),
     );
     return { sizeBytes, takenAt: made.takenAt };
   });
 }
 
-function outgoingDisk(deps: QemuDeps, drive: Drive, sizeBytes: number): OutgoingDisk {
+function outgoingDisk(deps: QemuDeps, source: MappedDrive): OutgoingDisk {
+  const { sizeBytes, dataBytes } = source.map;
   const writeRaw = async (target: RawTarget) => {
-    await using pieces = await openPieces(deps, drive);
-    for (let at = 0; at < sizeBytes;) {
-      const piece = await pieces.read(at);
-      await target.write(at, piece);
-      at += piece.length;
-      deps.progress?.(at / sizeBytes);
+    let endBytes = 0;
+    for await (const { offsetBytes, bytes, doneBytes } of readPieces(deps, source)) {
+      await writeZeros(target, endBytes, offsetBytes);
+      await target.write(offsetBytes, bytes);
+      endBytes = offsetBytes + bytes.length;
+      deps.progress?.(doneBytes, dataBytes);
     }
+    await writeZeros(target, endBytes, sizeBytes);
   };
-  return { sizeBytes, drive, dataBytes: () => mapDrive(deps, drive), writeRaw };
+  return { sizeBytes, source, dataBytes: async () => dataBytes, writeRaw };
 }

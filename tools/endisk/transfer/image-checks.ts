@@ -52,7 +52,7 @@ const signatures: readonly (readonly [kind: string, latin1: string, offset?: num
   ["lzop", "\x89LZO"],
   ["zip", "PK\x03\x04"],
   ["7z", "7z\xbc\xaf"],
-  ["tar or OVA", "ustar", 257],
+  ["tar", "ustar", 257],
 ];
 
 /** The kind of file that has this first and last sector, if END knows it. */
@@ -65,7 +65,9 @@ export function kindOfFile(first: Buffer, last: Buffer): string | undefined {
 export function disguiseFault(first: Buffer, last: Buffer): string | null {
   const kind = kindOfFile(first, last);
   if (kind === undefined) return null;
-  const advice = imageFormat.safeParse(kind).success ? `give --format ${kind}` : "unpack it";
+  const advice = imageFormat.safeParse(kind).success
+    ? `give --format ${kind}`
+    : `unpack it${kind === "tar" ? ", give --format ova" : ""}`;
   return `it is a ${kind} file, not a raw disk; ${advice}, or keep it as it is: --format raw`;
 }
 
@@ -74,6 +76,7 @@ export const imageInfo = z.object({
   format: z.string(),
   "virtual-size": z.number(),
   snapshots: z.array(z.unknown()).optional(),
+  "dirty-flag": z.boolean().optional(),
   encrypted: z.boolean().optional(),
   "backing-filename": z.string().optional(),
   "format-specific": z

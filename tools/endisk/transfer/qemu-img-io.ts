@@ -6,6 +6,7 @@ import { shortageInText } from "../../../brick/platform/shortages.ts";
 import { printable } from "../../../brick/printable.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { type ProgramOptions, runProgram } from "../../linux/run-program-io.ts";
+import { addRange, type Range } from "./data-ranges.ts";
 import { driverOf, type ImageFormat } from "./image-checks.ts";
 import { namelessFile } from "./local-disk-io.ts";
 import { confined, type Sandbox } from "./sandbox-io.ts";
@@ -28,8 +29,8 @@ export const connectionFd = 6;
 
 export interface QemuDeps {
   readonly signal?: AbortSignal;
-  /** Takes the share that is done, from 0 to 1. */
-  progress?(share: number): void;
+  /** Takes the data that are copied, and then again those that are checked. */
+  progress?(doneBytes: number, totalBytes: number, isCheck?: boolean): void;
   /** The CHAP secret, if a drive is a volume. */
   readonly secret?: string;
 }
@@ -42,6 +43,13 @@ export interface Extent {
   readonly zero: boolean;
   /** Its place in the image's file. Absent if it is compressed, or has none. */
   readonly offset?: number;
+}
+
+export interface DriveMap {
+  readonly sizeBytes: number;
+  /** The bytes that may be other than zeros. */
+  readonly dataBytes: number;
+  readonly ranges: readonly Range[];
 }
 
 /** Throws unless `qemu-img` is installed. */
@@ -81,17 +89,24 @@ export async function askQemuImg(sandbox: Sandbox, args: string[], options?: Pro
   return await runProgram("setpriv", start.args, { ...options, files: start.files });
 }
 
-/** Visits all extents in order, and returns how many bytes may be other than zeros. */
-export async function mapDrive(deps: QemuDeps, drive: Drive, visit?: (extent: Extent) => void) {
-  let dataBytes = 0;
+/** Visits all extents in order. */
+export async function mapDrive(
+  deps: QemuDeps,
+  drive: Drive,
+  visit?: (extent: Extent) => void,
+): Promise<DriveMap> {
+  const map = { sizeBytes: 0, dataBytes: 0, ranges: [] };
   await runQemu(deps, "qemu-img map", { drive, args: ["--output=json"] }, (line) => {
     for (const text of line.match(/\{.*?\}/g) ?? []) {
       const extent: Extent = JSON.parse(text);
-      if (!extent.zero) dataBytes += extent.length;
       visit?.(extent);
+      map.sizeBytes = extent.start + extent.length;
+      if (extent.zero) continue;
+      map.dataBytes += extent.length;
+      addRange(map.ranges, [extent.start, map.sizeBytes]);
     }
   });
-  return dataBytes;
+  return map;
 }
 
 /** The last lines that differ: libiscsi prints one for each retry, and QEMU its own after them. */

@@ -1,4 +1,5 @@
 import fs from "node:fs";
+import type { FileHandle } from "node:fs/promises";
 import { dirname, extname, join } from "node:path";
 import {
   cutDataText,
@@ -14,7 +15,8 @@ import {
 import { sectorBytes } from "../../../brick/sizes.ts";
 import { namesAt } from "../../linux/optional-files-io.ts";
 import { UsageError } from "../command-line/options.ts";
-import { download, shownUrl, stagingFor } from "./download-io.ts";
+import type { MappedDrive } from "./checked-copy-io.ts";
+import { download, partsOf, shownUrl, stagingFor } from "./download-io.ts";
 import { openDrive } from "./drive-reader-io.ts";
 import {
   disguiseFault,
@@ -61,10 +63,11 @@ export interface SourceRequest {
   readonly acceptLoss?: boolean | undefined;
   /** The volume is encrypted, so no copy of the image may reach a disk. */
   readonly isSecret?: boolean | undefined;
+  /** The image, if it was unpacked already. `file` then only names it. */
+  readonly unpacked?: FileHandle;
 }
 
-export interface Source {
-  readonly drive: Drive;
+export interface Source extends MappedDrive {
   readonly sizeBytes: number;
   /** An upper bound of the bytes that are not zeros. */
   readonly dataBytes: number;
@@ -90,7 +93,7 @@ export async function openSource(
   const { format, info } = await identify(request, { ...main, sandbox }, named);
   const drive = { ...imageDrive(main.path, format), sandbox };
   const sizeBytes = info["virtual-size"];
-  const { dataBytes, shortFile } = await mapFiles(deps, { drive, info, main }, held);
+  const { map, shortFile } = await mapFiles(deps, { drive, info, main }, held);
   const judge = (cut: string | null) => {
     if (cut === null || request.acceptLoss) return;
     const advice = "copy it again, or give --accept-loss to import what is there";
@@ -101,8 +104,7 @@ export async function openSource(
   else {
     const check = ["check", "-q", nameOf(drive)];
     const { exit, stderr } = await askQemuImg(sandbox, check, { timeoutMs: checkMsMax });
-    if (!soundExits.includes(exit)) {
-      // A qcow2 image with lazy refcounts fails the check after any crash of its guest's QEMU.
+    if (!soundExits.includes(exit) && !(info["dirty-flag"] && isOnlyRefcounts(stderr))) {
       const repair = format === "qcow2" ? ", or repair a copy with `qemu-img check -r all`" : "";
       throw refusal(request, `it is damaged (${reasonIn(stderr)}); copy it again${repair}`);
     }
@@ -114,15 +116,28 @@ export async function openSource(
   if (info.snapshots?.length) deps.note("the image's own snapshots are not imported");
   // The map of a VHDX file shows no holes.
   const dataBytesMax = format === "vhdx" ? main.sizeBytes : sizeBytes;
-  return { drive, sizeBytes, dataBytes: Math.min(dataBytes, dataBytesMax), layout };
+  return { drive, map, sizeBytes, dataBytes: Math.min(map.dataBytes, dataBytesMax), layout };
 }
 
-function refusal({ file }: SourceRequest, why: string): UsageError {
+/**
+ * With lazy refcounts, QEMU marks a qcow2 image as dirty and counts again after a crash. Reads use
+ * no refcounts. The last line may be cut off, since a large image has millions.
+ */
+function isOnlyRefcounts(stderr: string): boolean {
+  const lines = stderr.split("\n").slice(0, -1);
+  return lines.length > 0 && lines.every((line) => / refcount=\d/.test(line));
+}
+
+export function refusal({ file }: Pick<SourceRequest, "file">, why: string): UsageError {
   return new UsageError(`cannot import ${shownUrl(file) ?? file}: ${why}`);
 }
 
 /** `named` is the format, unless the content must tell it. */
 async function openFile(deps: Deps, request: SourceRequest, held: AsyncDisposableStack) {
+  const staged = async (file: FileHandle, named: ImageFormat | null) => {
+    return { file, sizeBytes: (await file.stat()).size, sectorBytes, path: passedImagePath, named };
+  };
+  if (request.unpacked !== undefined) return staged(request.unpacked, request.format);
   const url = shownUrl(request.file);
   const name = url ?? request.file;
   const stats = url === null && name !== "-" ? fs.statSync(name) : null;
@@ -154,8 +169,9 @@ async function openFile(deps: Deps, request: SourceRequest, held: AsyncDisposabl
   }
   const staging = stagingFor(request.isSecret);
   const file = held.use(await namelessFile(staging.folder));
-  await download(request.file, { ...staging, file }, deps.signal, local?.file);
-  return { file, sizeBytes: (await file.stat()).size, sectorBytes, path: passedImagePath, named };
+  const parts = partsOf(request.file, staging, deps.signal, local?.file);
+  await download(request.file, parts, { ...staging, file });
+  return staged(file, named);
 }
 
 /** VMware keeps a disk as a small descriptor with its extents beside it. */
@@ -227,7 +243,7 @@ async function mapFiles(
     const neededBytes = (await tablesEnd?.(readAt.bind(null, file), sizeBytes)) ?? 0;
     files.push({ name: isMain ? "the file" : filename, diskEnd, sizeBytes, neededBytes });
   }
-  const dataBytes = await mapDrive(deps, drive, ({ start, length, offset, data }) => {
+  const map = await mapDrive(deps, drive, ({ start, length, offset, data }) => {
     // A qcow2 cluster that is marked as zeros may keep a place that is never read.
     if (offset === undefined || (!data && info.format === "qcow2")) return;
     const file = files.find(({ diskEnd }) => start < diskEnd)!;
@@ -237,5 +253,5 @@ async function mapFiles(
   const shortFile = short
     ? `${short.name} has ${short.sizeBytes} bytes, and needs at least ${short.neededBytes}`
     : null;
-  return { dataBytes, shortFile };
+  return { map, shortFile };
 }

@@ -9,7 +9,7 @@ import { gptHead, mbrHead } from "../../../brick/logical-unit/testing/disk-heads
 import { Prng } from "../../../brick/platform/prng.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
 import { listening } from "../../../control/notify/testing/receivers-io.ts";
-import { run, startTool } from "../../../test/harness/run-tool-io.ts";
+import { run, runTool, startTool } from "../../../test/harness/run-tool-io.ts";
 import { copyChecked } from "./checked-copy-io.ts";
 import { driverOf, type ImageFormat, imageFormats } from "./image-checks.ts";
 import { imageDrive, mapDrive } from "./qemu-img-io.ts";
@@ -69,9 +69,24 @@ test("an image that cannot be read is named as the cause, and no wrong byte is",
   fs.writeFileSync(path, fs.readFileSync(path).fill(0xff, 512 * KiB, 640 * KiB));
   await using held = new AsyncDisposableStack();
   const deps = { signal: new AbortController().signal, note: () => {} };
-  const { drive } = await openSource(deps, { file: path, format: null }, held);
-  const copy = { drive, args: ["-n", "null-co://"] };
-  await assert.rejects(copyChecked(deps, drive, copy), /: the image cannot be read to its end/);
+  const source = await openSource(deps, { file: path, format: null }, held);
+  const copy = { drive: source.drive, args: ["-n", "null-co://"] };
+  await assert.rejects(copyChecked(deps, source, copy), /: the image cannot be read to its end/);
+});
+
+test("a qcow2 image with lazy refcounts is accepted after a crash, unless it is damaged", async () => {
+  const path = at("lazy.qcow2");
+  await run("qemu-img", "create", "-f", "qcow2", "-o", "lazy_refcounts=on", path, "4M");
+  const crash = ["-c", "write -P 7 1M 2M", "-c", "flush", "-c", "sigraise 9", path];
+  await runTool("qemu-io", crash);
+  assert.equal((await runTool("qemu-img", ["check", path])).code, 2);
+  assert.equal((await open(path)).dataBytes, 2 * MiB);
+  const bytes = fs.readFileSync(path);
+  const table = Number(bytes.readBigUInt64BE(Number(bytes.readBigUInt64BE(40))) & 0xffff_ffffn);
+  // A reserved bit in the entry of the first cluster with data.
+  bytes[table + 16 * 8 + 7]! |= 2;
+  fs.writeFileSync(path, bytes);
+  await assert.rejects(open(path), /it is damaged/);
 });
 
 test("a raw disk that ends inside a partition, a file system or a sector is refused", async () => {
@@ -313,8 +328,8 @@ test(
     });
     await using held = new AsyncDisposableStack();
     const deps = { signal: new AbortController().signal, note: () => {} };
-    const { drive } = await openSource(deps, { file: path, format: null }, held);
-    await copyChecked({}, drive, { drive, args: [] });
+    const source = await openSource(deps, { file: path, format: null }, held);
+    await copyChecked({}, source, { drive: source.drive, args: [] });
   },
 );
 
@@ -342,8 +357,8 @@ test("no program that parses an image has the network, with root or without", as
     process.setuid(Number(uid));
     await assert.rejects(mapDrive({}, imageDrive(file, "qcow2")), /could tcp udp/);
     await using held = new AsyncDisposableStack();
-    const { drive } = await openSource({ note() {} }, { file, format: null }, held);
-    await copyChecked({}, drive, { drive, args: [] });`;
+    const source = await openSource({ note() {} }, { file, format: null }, held);
+    await copyChecked({}, source, { drive: source.drive, args: [] });`;
   for (const uid of canChangeUser ? [0, 65534] : [process.getuid!()]) {
     await run(process.execPath, "--input-type=module", "-e", script, file, String(uid));
   }

@@ -20,8 +20,7 @@ export interface TransferDeps {
   ask<Name extends RouteName>(route: Name, ...fields: FieldsOf<Name>): Promise<ReplyOf<Name>>;
   /** Ends the transfer, which then rejects with the signal's reason. */
   readonly signal: AbortSignal;
-  /** Takes the share that is done, from 0 to 1. */
-  progress(share: number): void;
+  readonly progress: NonNullable<QemuDeps["progress"]>;
   note(text: string): void;
   /** libiscsi reconnects for ever, so the transfer ends when its brick is down for this long. */
   readonly brickDownMsMax: number;
@@ -33,20 +32,23 @@ const noSpaceText =
 const itemsMax = 10_000;
 const watchEveryMsMax = 5000;
 
-/** Runs `act` with new names, and afterwards removes whatever still has them. */
+/** Runs `act` with new names for each of the volumes, and then removes what still has them. */
 export async function withTransfer<Result>(
   deps: TransferDeps,
   kind: "import" | "export",
-  name: string,
-  act: (names: TransferNames) => Promise<Result>,
+  volumes: readonly string[],
+  act: (names: readonly TransferNames[]) => Promise<Result>,
 ): Promise<Result> {
   const [left] = (await findLeftovers(deps)).volumes;
   if (left) deps.note(`volume ${left} seems left from a killed transfer: \`endisk volume prune\``);
-  const names = transferNames(kind, name, randomBytes(16).toString("hex"));
+  const names = volumes.map((name) => transferNames(kind, name, randomBytes(16).toString("hex")));
   try {
     return await act(names);
   } finally {
-    const own = { volumes: [names.volume], hosts: [names.host] };
+    const own = {
+      volumes: names.map(({ volume }) => volume),
+      hosts: names.map(({ host }) => host),
+    };
     await removeLeftovers(deps, own, { force: true }).catch(({ message }: Error) => {
       deps.note(`the ${kind} could not clean up (${message}): run \`endisk volume prune\` later`);
     });

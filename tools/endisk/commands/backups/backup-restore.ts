@@ -1,7 +1,6 @@
 import type { Command } from "commander";
 import { backupDigitsForm } from "../../../../brick/backup/backup-choice.ts";
 import type { DamagedRange } from "../../../../brick/backup/restore.ts";
-import { percentDone, progressOf, progressText } from "../../../../brick/metrics/progress.ts";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
 import { backupView } from "../../../../control/api/resources/backup-resources.ts";
 import { repositoryAddress } from "../../../../control/state/backups/backup-schema.ts";
@@ -11,7 +10,7 @@ import { accessBy } from "../../client/recovery-file-io.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
 import { sayNote } from "../../command-line/output-io.ts";
-import { showProgress } from "../../command-line/screen-io.ts";
+import { byteMeter, showProgress } from "../../command-line/screen-io.ts";
 import { pastTimeSchema } from "../../command-line/time-options.ts";
 import {
   type DestinationOptions,
@@ -155,18 +154,8 @@ async function restoreFile(backup: string, file: string, options: RestoreOptions
   // An exit removes an unfinished image, which death by a signal would leave.
   for (const signal of ["SIGINT", "SIGTERM"])
     process.on(signal, () => process.exit(exitCode.failed));
-  const startMs = performance.now();
   const { backup: found, damaged } = await openingStore(() =>
-    restoreToFile(
-      access,
-      backup,
-      to,
-      (doneBytes, totalBytes) => {
-        const progress = progressSince(startMs, doneBytes, totalBytes);
-        showProgress({ text: progressText(progress), step: `${percentDone(progress)}` });
-      },
-      atMs,
-    ),
+    restoreToFile(access, backup, to, byteMeter("restore"), atMs),
   );
   showProgress(null);
   const proof = `as volume ${found.volume} was at ${timeText(found.takenMs)}, proven by its digest ${found.digest}`;
@@ -185,9 +174,4 @@ function damagedText(file: string, damaged: readonly DamagedRange[]): string {
   const more = damaged.length > rangesShown ? [`  and ${damaged.length - rangesShown} more`] : [];
   const what = `${sizeText(sum)} of the backup are damaged or gone. ${file} has all the rest. These places keep what they had:`;
   return [what, ...places, ...more].join("\n");
-}
-
-function progressSince(startMs: number, doneBytes: number, totalBytes: number) {
-  const bytesPerSecond = (doneBytes * 1000) / Math.max(1, performance.now() - startMs);
-  return progressOf(doneBytes, totalBytes - doneBytes, bytesPerSecond);
 }

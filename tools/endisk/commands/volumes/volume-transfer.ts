@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { durationText } from "../../../../brick/metrics/duration-text.ts";
+import { z } from "zod";
 import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
 import { volumeName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
@@ -7,13 +7,13 @@ import { timeText } from "../../command-line/health-text.ts";
 import { withExamples } from "../../command-line/help.ts";
 import { parseOption, parseOptional, volumeSizeOption } from "../../command-line/options.ts";
 import { ignoresHangup, sayNote } from "../../command-line/output-io.ts";
-import { showProgress } from "../../command-line/screen-io.ts";
+import { byteMeter, showProgress } from "../../command-line/screen-io.ts";
 import {
   type DestinationOptions,
   destinationOf,
   withDestinationOptions,
 } from "../../transfer/destination-options.ts";
-import { imageFormat, imageFormats } from "../../transfer/image-checks.ts";
+import { imageFormats } from "../../transfer/image-checks.ts";
 import type { TransferDeps } from "../../transfer/transfer-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
 import { showLosses } from "../dry-run.ts";
@@ -36,13 +36,15 @@ type ExportOptions = AdminOptions & DestinationOptions & PastOptions;
 
 /** Long enough for a brick to restart, as in an upgrade. */
 const brickDownMsMax = 120_000;
-const formatHelp = `${imageFormats.join(", ")} (default: by the ending of FILE)`;
+const formats = [...imageFormats, "ova"] as const;
+const importFormat = z.enum(formats, { error: `must be ${formats.join(", ")}` });
+const formatHelp = `${formats.join(", ")} (default: by the ending of FILE)`;
 
 export function addVolumeTransfer(volume: Command): void {
   const importing = withClusterOptions(
     volume
       .command("import <NAME> <FILE>")
-      .description("Create a volume from an image, a block device or a URL"),
+      .description("Create a volume from an image, an OVA, a block device or a URL"),
   )
     .option("--format <FORMAT>", formatHelp)
     .option("--accept-loss", "import what there is of an image that is cut short")
@@ -52,6 +54,7 @@ export function addVolumeTransfer(volume: Command): void {
     withNewVolumeOptions(importing).action(importVolume),
     ["endisk volume import web debian.qcow2 --size 50GiB", "makes a larger disk of a cloud image"],
     ["endisk volume import web https://example.org/debian.qcow2", "downloads it first"],
+    ["endisk volume import web web.ova", "makes web, or web-1, web-2 and so on of several disks"],
     ["xzcat web.raw.xz | endisk volume import web -", "reads standard input"],
   );
 
@@ -71,15 +74,20 @@ async function importVolume(
   options: NewVolumeOptions & { format?: string; acceptLoss?: true; force?: true },
 ): Promise<void> {
   const { size, acceptLoss, force } = options;
+  const format = parseOptional("--format", options.format, importFormat);
   const request = {
     file,
     acceptLoss,
     force,
     volume: newVolumeFields(name, options),
-    format: parseOptional("--format", options.format, imageFormat),
+    format: format === "ova" ? null : format,
     sizeBytes: size === undefined ? null : volumeSizeOption("--size", size, sayNote),
   };
-  const { importImage } = await import("../../transfer/import-io.ts");
+  const { importImage, importOva } = await import("../../transfer/import-io.ts");
+  if (format === "ova" || (format === null && /\.ova$/i.test(URL.parse(file)?.pathname ?? file))) {
+    const items = await transfer(options, "import", (deps) => importOva(deps, request));
+    return print(options, { items }, () => volumesText(items));
+  }
   const made = await transfer(options, "import", (deps) => importImage(deps, request));
   print(options, made, () => volumesText([made]));
 }
@@ -92,7 +100,7 @@ async function exportVolume(given: string, file: string, options: ExportOptions)
     ...destinationOf(file, options),
     ...(await agoByCluster(options)),
   };
-  const { format } = request;
+  const format = request.subformat ?? request.format;
   const { exportImage } = await import("../../transfer/export-io.ts");
   const made = await transfer(options, "export", (deps) => exportImage(deps, request));
   const what = `volume ${name} as it was at ${timeText(made.takenAt)}: a disk of ${exactSizeText(made.sizeBytes)}, as ${format}`;
@@ -136,12 +144,10 @@ async function transfer<Result>(
   const hangUp = () => void (ignoresHangup() || stop.signal.aborted || interrupt());
   const handlers = Object.entries({ SIGINT: interrupt, SIGTERM: interrupt, SIGHUP: hangUp });
   for (const [signal, handler] of handlers) process.on(signal, handler);
-  const sinceMs = performance.now();
-  const progress = (share: number) => {
-    const leftMs = ((performance.now() - sinceMs) * (1 - share)) / share;
-    const left = leftMs >= 1000 && share > 0 ? `, about ${durationText(leftMs)} left` : "";
-    const percent = Math.floor(share * 100);
-    showProgress({ text: `${kind}: ${percent} %${left}`, step: `${Math.floor(percent / 10)}` });
+  let meter = { isCheck: false, show: byteMeter(kind) };
+  const progress: TransferDeps["progress"] = (doneBytes, totalBytes, isCheck = false) => {
+    if (isCheck !== meter.isCheck) meter = { isCheck, show: byteMeter(isCheck ? "check" : kind) };
+    meter.show(doneBytes, totalBytes);
   };
   try {
     const { signal } = stop;
