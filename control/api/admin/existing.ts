@@ -4,20 +4,20 @@ import { volumeNamed } from "../../../brick/cluster/cluster-state.ts";
 import { own, tokenNamed } from "../../../brick/cluster/records/accounts.ts";
 import type { ChapRecord } from "../../../brick/cluster/records/initiator-records.ts";
 import { parseSiteToken } from "../../site/site-token.ts";
+import type { accountRoutes } from "../accounts/account-routes.ts";
+import type { repositoryRoutes } from "../backups/backup-routes.ts";
 import { existingRepository } from "../backups/repositories.ts";
 import type { creatingRoutes } from "../creating-routes.ts";
 import { type hostRoutes, showHost } from "../hosts/host-routes.ts";
-import type { accountRoutes } from "../accounts/account-routes.ts";
-import type { repositoryRoutes } from "../backups/backup-routes.ts";
 import type { mirrorRoutes } from "../mirrors/mirror-routes.ts";
 import type { projectRoutes } from "../projects/project-routes.ts";
-import type { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
-import type { volumeRoutes } from "../volumes/volume-routes.ts";
 import { existingReceiver, type receiverRoutes } from "../receivers/receiver-routes.ts";
 import { about, knownTime, timeOf } from "../resources/fields.ts";
 import { type siteRoutes, siteView } from "../sites/site-routes.ts";
+import type { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
 import { showSnapshot, uuidsOf } from "../snapshots/snapshots.ts";
 import { hostAddition } from "../volumes/chap-fields.ts";
+import type { volumeRoutes } from "../volumes/volume-routes.ts";
 import type { Admin } from "./admin.ts";
 import { Refusal, replyOf, unwrap } from "./refusal.ts";
 import type { Route } from "./route.ts";
@@ -28,7 +28,15 @@ import type { Route } from "./route.ts";
  * asked, and is refused with `exists` and the differences if not. Secrets are never shown again.
  */
 
-type Rows = typeof volumeRoutes & typeof snapshotRoutes & typeof mirrorRoutes & typeof projectRoutes & typeof hostRoutes & typeof siteRoutes & typeof accountRoutes & typeof repositoryRoutes & typeof receiverRoutes;
+type Rows = typeof volumeRoutes &
+  typeof snapshotRoutes &
+  typeof mirrorRoutes &
+  typeof projectRoutes &
+  typeof hostRoutes &
+  typeof siteRoutes &
+  typeof accountRoutes &
+  typeof repositoryRoutes &
+  typeof receiverRoutes;
 type Name = (typeof creatingRoutes)[number];
 type Input<Of extends Name> = z.output<Rows[Of]["input"]>;
 type Reply<Of extends Name> = z.output<Rows[Of]["reply"]>;

@@ -28,7 +28,11 @@ test("with existOk, every create succeeds again if it is equal, and changes noth
     shardCount: 2,
   });
   const examples = await world.complete(examplesOf(operator, creatingRoutes));
-  const changeCount = () => cluster.node(1).control.events().records.filter(({ by }) => by).length;
+  const changeCount = () =>
+    cluster
+      .node(1)
+      .control.events()
+      .records.filter(({ by }) => by).length;
   for (const route of creatingRoutes) {
     const example = examples.find((it) => it.route === route)!.fields;
     const fields = { ...example, id: undefined, uuid: undefined, existOk: true };

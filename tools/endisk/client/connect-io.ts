@@ -2,9 +2,9 @@ import { readPrivateFile } from "../../../control/api/api-secret-io.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
 import { apiClient } from "../../../control/api/client/api-client-io.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
+import { parseTokenText, type TokenFile, tokenFile } from "../command-line/token-file.ts";
 import { type ClusterOptions, findCluster, givenAddresses } from "./find-cluster-io.ts";
 import { startingBricks } from "./starting-bricks-io.ts";
-import { parseTokenText, type TokenFile, tokenFile } from "../command-line/token-file.ts";
 
 /**
  * A command calls its cluster with the token file that ENDISK_API_TOKEN_FILE names, and else with the
@@ -31,7 +31,10 @@ function readTokenFile(path: string): TokenFile {
     return parseTokenText(tokenFile, { text, path, writer: "endisk api-token add --out" });
   }
   // The value is not quoted, because it may be the token itself.
-  throw new CommandError(exitCode.refused, "the file that ENDISK_API_TOKEN_FILE names does not exist");
+  throw new CommandError(
+    exitCode.refused,
+    "the file that ENDISK_API_TOKEN_FILE names does not exist",
+  );
 }
 
 export function clusterAddresses(options: ClusterOptions): string[] {

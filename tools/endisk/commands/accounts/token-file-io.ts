@@ -2,8 +2,8 @@ import { existsSync } from "node:fs";
 import type { InputOf } from "../../../../control/api/client/api-call.ts";
 import { type CommandError, exitCode } from "../../../exit-codes.ts";
 import { NewFile } from "../../../linux/held-name-io.ts";
-import { apiAddressesAmong, type TokenFile, tokenFileText } from "../../command-line/token-file.ts";
 import { UsageError } from "../../command-line/options.ts";
+import { apiAddressesAmong, type TokenFile, tokenFileText } from "../../command-line/token-file.ts";
 import { type AdminOptions, ask } from "../admin.ts";
 
 /** Makes a token for another machine, and a certificate for the cluster if it has none. */
