@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { newestOfClaims, ofOneCluster, refuseStale } from "./claim-choice.ts";
+import { newestOfClaims, ofOneCluster, refuseMixedMoments, refuseStale } from "./claim-choice.ts";
 
 function backup(claim: string, name: string, day: number, clusterId = "old") {
   const at = new Date(Date.UTC(2026, 0, day)).toISOString();
@@ -18,6 +18,15 @@ test("a restored volume is a rival of its original, although it has the same nam
   const original = backup("db", "a", 8);
   const restored = { ...backup("db", "a", 9), uuid: "restored" };
   assert.throws(() => newestOfClaims([original, restored]), /\(restored\).*\n.*\(old a\)/);
+});
+
+test("claims whose last run was interrupted are not restored to different moments unasked", () => {
+  const check = (...all: ReturnType<typeof backup>[]) =>
+    refuseMixedMoments(newestOfClaims(all), all);
+  const whole = [7, 8].flatMap((day) => [backup("db", "a", day), backup("wal", "b", day)]);
+  check(...whole);
+  check(backup("db", "a", 9), backup("wal", "b", 8));
+  assert.throws(() => check(...whole, backup("db", "a", 9)), /--at 2026-01-08T00:00:00.000Z/);
 });
 
 test("a claim whose backups ended long before the others' needs a decision", () => {

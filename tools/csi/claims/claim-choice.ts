@@ -63,6 +63,21 @@ export function refuseStale(newestFirst: readonly Candidate[]): void {
   );
 }
 
+/** A run backs its volumes up in turn, so a disaster can leave some with a newer backup. */
+export function refuseMixedMoments(chosen: readonly Candidate[], all: readonly Candidate[]): void {
+  if (new Set(chosen.map(({ at }) => at)).size <= 1) return;
+  const common = [...Map.groupBy(all, ({ at }) => at)]
+    .filter(([, some]) => chosen.every(({ uuid }) => some.some((it) => it.uuid === uuid)))
+    .map(([at]) => at)
+    .sort()
+    .at(-1);
+  if (common === undefined) return;
+  refuseAny(
+    chosen,
+    `the newest backups are of different moments; give --at ${common} for the last one that all claims share, or --at now for these`,
+  );
+}
+
 /** Backups of `liveUuids` raise no doubt: this cluster soon backs up what it has restored. */
 export function ofOneCluster<Item extends Candidate & Pick<Backup, "clusterId">>(
   backups: readonly Item[],
