@@ -53,6 +53,7 @@ export const sampleBackupSchedules: readonly BackupSchedule[] = [
     volumes: ["postgres-main", "web-projects", "win-profiles"],
     repository: "offsite",
     everySeconds: 3600,
+    nextRunAt: timeBefore(-8),
     keep: { hourly: 24, daily: 7, weekly: 5 },
   },
   {
@@ -60,6 +61,9 @@ export const sampleBackupSchedules: readonly BackupSchedule[] = [
     volumes: ["media", "vm-store"],
     repository: "offsite",
     everySeconds: 86_400,
+    calendar: "daily at 02:00",
+    timeZone: "UTC",
+    nextRunAt: `${timeBefore(-24 * 60).slice(0, 10)}T02:00:00.000Z`,
     keep: { daily: 7, weekly: 5, monthly: 12 },
   },
 ];

@@ -278,7 +278,12 @@ export const sampleSnapshots: readonly Snapshot[] = [
   }));
 
 export const sampleSchedules: readonly Schedule[] = [
-  { volumes: ["postgres-main"], keep: { hourly: 48, daily: 14 }, newestAt: timeBefore(47) },
+  {
+    volumes: ["postgres-main"],
+    keep: { hourly: 48, daily: 14 },
+    newestAt: timeBefore(47),
+    nextRunAt: timeBefore(-13),
+  },
 ];
 
 export const sampleJournals: readonly Journal[] = [
