@@ -140,8 +140,8 @@ test("a command with an invalid value is refused, naming the field, and not comm
   const { log } = cluster.oracle;
   const volume = { type: "createVolume", uuid: uuid(1), copies: 2, degradedWrites: true } as const;
   const wrong: readonly [Command, RegExp][] = [
-    [{ ...volume, name: "big", sizeBytes: 2 ** 53 }, /sizeBytes is 9007199254740992: .*<=?9007/],
-    [{ type: "drainBrick", number: 0, drain: true }, /number is 0: bricks are numbered from 1/],
+    [{ ...volume, name: "big", sizeBytes: 2 ** 53 }, /sizeBytes 9007199254740992 must be at most /],
+    [{ type: "drainBrick", number: 0, drain: true }, /number 0 is wrong: bricks are numbered from 1/],
   ];
   for (const number of [1, 2, 3]) {
     for (const [command, reason] of wrong) {

@@ -21,7 +21,7 @@ test("an error about a secret names the field, but does not show its value", asy
   const { refusal } = await begin();
   const secrets = { secretAccessKey: ["hunter2"], key: "hunter3" };
   const message = await refusal("POST /v1/repositories", { ...usb, ...secrets });
-  assert.match(message, /^invalid: secretAccessKey: .*key: must be/);
+  assert.match(message, /^invalid: secretAccessKey must .*key must be/);
   assert.doesNotMatch(message, /hunter/i);
 });
 
