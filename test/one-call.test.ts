@@ -17,6 +17,7 @@ const inSteps: Readonly<Record<string, string>> = {
   "commands/claim.ts": "each claim is one call, and a repeat goes on with the others",
   "commands/proxmox/proxmox.ts": "a repeat uses the empty project and the certificate",
   "kubernetes/": "a loop that makes what is missing",
+  "mount/": "it begins a mount, renews it, and ends it",
   "transfer/": "the calls build a hidden volume, which gets its name last or is removed",
   "up/owner-link.ts": "the certificate serves all later links too",
 };

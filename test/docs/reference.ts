@@ -41,7 +41,7 @@ export async function referencePages(): Promise<Record<string, string>> {
 /** The reference's pages. A command or route goes on the first page whose pattern matches it. */
 const subjects = [
   ["volumes", "volumes", /^(?:volume|deleted-volume)/],
-  ["snapshots", "snapshots", /^(?:snapshot|schedule|journal)/],
+  ["snapshots", "snapshots", /^(?:snapshot|schedule|journal|mount|unmount)/],
   ["backups", "backups", /^(?:backup|repositor)/],
   ["mirrors", "sites and mirrors", /^(?:site|mirror)/],
   ["monitoring", "notifications and monitoring", /^(?:notify|receiver|disk-health|scrape|trace)/],

@@ -94,6 +94,14 @@ const table: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
       "Keep volumes as they are now, to clone them or roll them back later",
       async () => (await import("./commands/snapshots/snapshot.ts")).addSnapshot,
     ],
+    "mount <VOLUME> <DIR>": [
+      "Show the files of a snapshot, recovery point or backup, read-only",
+      async () => (await import("./commands/snapshots/mount.ts")).addMount,
+    ],
+    "unmount <DIR>": [
+      "End what `endisk mount` shows in a folder",
+      async () => (await import("./commands/snapshots/mount.ts")).addUnmount,
+    ],
     "attach <NAME>": [
       "Make a volume a disk of this Linux host, with CHAP and several paths",
       async () => (await import("./commands/hosts/attach.ts")).addAttach,

@@ -34,8 +34,8 @@ test("the HTTP API can do whatever the command line can", () => {
   );
 });
 
-/** These also change their own machine, and replace a token only with --replace. */
-const withoutDryRun = ["proxmox add", "proxmox token"];
+/** These also change their own machine. They replace a token only with --replace, or end a mount. */
+const withoutDryRun = ["proxmox add", "proxmox token", "unmount"];
 
 test("every command that can delete or replace something has --dry-run", () => {
   const losing = Object.entries(routes).flatMap(([name, route]) =>

@@ -46,6 +46,10 @@ const standIns: Record<string, Record<string, StandIn>> = {
   "client/standard-input-io.ts": { askLine: () => key("Q") },
   "transfer/import-io.ts": { importImage: recorded(({ ask }) => ask("POST /v1/volumes")) },
   "transfer/export-io.ts": { exportImage: recorded(({ ask }) => ask("POST /v1/volumes")) },
+  "mount/mount-io.ts": {
+    runMount: recorded(async ({ ask, onReady }) => onReady(await ask("POST /v1/mounts"), [])),
+    unmountFolder: recorded(({ ask }) => ask("POST /v1/mounts/{id}/end")),
+  },
   "client/restore-file-io.ts": {
     checkTarget: () => {},
     restoreToFile: returning({ backup, damaged: [] }),

@@ -11,6 +11,7 @@ import { upgradeRoutes } from "../bricks/upgrade-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { mirrorRoutes } from "../mirrors/mirror-routes.ts";
+import { mountRoutes } from "../mounts/mount-routes.ts";
 import { projectRoutes } from "../projects/project-routes.ts";
 import { receiverRoutes } from "../receivers/receiver-routes.ts";
 import { siteRoutes } from "../sites/site-routes.ts";
@@ -32,6 +33,7 @@ export const routes = withProblems(
     ...spaceRoutes,
     ...repositoryRoutes,
     ...backupRoutes,
+    ...mountRoutes,
     ...siteRoutes,
     ...mirrorRoutes,
     ...brickRoutes,

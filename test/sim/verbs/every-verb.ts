@@ -51,6 +51,13 @@ const schedule: Fields = async (has) => ({ volumes: [await has.volume()], keep }
 const newBackup: Fields = async (has) => {
   return { volumes: [await has.volume()], repository: await has.repository() };
 };
+const newMount = async (has: Operator) => {
+  const { name, volume } = await has.snapshot();
+  return { volume, snapshot: name };
+};
+const ofMount: Fields = async (has) => {
+  return { id: (await has.order("POST /v1/mounts", await newMount(has))).id };
+};
 const newReceiver = (has: Operator) =>
   ({ name: has.name(), kind: "json", url: "https://example.org/hook", afterSeconds: 60 }) as const;
 const ofReceiver: Fields = async (has) => {
@@ -164,6 +171,10 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
     const { repository, backup } = await has.backup();
     return { repository, name: backup };
   },
+  "POST /v1/mounts": newMount,
+  "GET /v1/mounts/{id}/data": async (has) => ({ ...(await ofMount(has)), offset: 0, length: MiB }),
+  "POST /v1/mounts/{id}/renew": ofMount,
+  "POST /v1/mounts/{id}/end": ofMount,
   "GET /v1/backups/unrestored": async () => ({ claim: "shop/db" }),
   "POST /v1/backups": newBackup,
   "POST /v1/backups/accept-loss": async (has) => ({ volume: await has.volume() }),
