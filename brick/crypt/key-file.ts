@@ -26,7 +26,6 @@ const version = 1;
 const at = { masterId: 8, nonce: 16, sealed: 32, zero: 112, sum: 124 } as const;
 const sealedBytes = dataKeyBytes + tagBytes;
 
-export const keysFolder = "keys";
 /** At a thousand new keys a second, the numbers last for 280,000 years. */
 export const keyDomainMax = Number.MAX_SAFE_INTEGER;
 export const shortDomainMax = 65_535;

@@ -7,9 +7,8 @@ import {
   encodeKeyFile,
   keyFileBytes,
   keyFileName,
-  keysFolder,
 } from "./key-file.ts";
-import { nonceBytes } from "./master-key.ts";
+import { keysFolder, nonceBytes } from "./master-key.ts";
 import { Xts } from "./xts.ts";
 
 /** The key files were encrypted with another master key. The brick must not overwrite them. */

@@ -73,3 +73,6 @@ export function keyCheckOf(key: Buffer, clusterId: string, volumeUuid: string): 
   check.update(`endisk key check 1 ${clusterId} ${volumeUuid}`);
   return check.digest("hex").slice(0, 32);
 }
+
+/** The folder of a store that has the keys which its master key seals. */
+export const keysFolder = "keys";

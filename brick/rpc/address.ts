@@ -52,3 +52,8 @@ export function withHostFor(address: string, host: string): string {
   const { host: given, port } = parseAddress(address);
   return isWildcard(given) ? addressText({ host, port }) : address;
 }
+
+/** Whether only this machine can connect to the address. */
+export function isLoopback(host: string): boolean {
+  return host === "localhost" || host === "::1" || /^127(?:\.\d{1,3}){3}$/.test(host);
+}

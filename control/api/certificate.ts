@@ -1,9 +1,8 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { z } from "zod";
 import type { ClusterState } from "../../brick/cluster/cluster-state.ts";
-import { parseAddress } from "../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../brick/rpc/address.ts";
 import { pemCertificates } from "../state/accounts/account-schema.ts";
-import { isLoopback } from "../state/hosts/access.ts";
 import { rootName, selfSignedCertificate } from "./self-signed.ts";
 
 /**

@@ -3,11 +3,10 @@ import { addressOfPort, portCheckers } from "../../brick/cluster/closed-ports.ts
 import { type ClusterState, isReachable } from "../../brick/cluster/cluster-state.ts";
 import { domainsOf } from "../../brick/cluster/placement/failure-domain.ts";
 import type { Workers } from "../../brick/platform/workers.ts";
-import { parseAddress } from "../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../brick/rpc/address.ts";
 import { hasFeature } from "../../brick/rpc/feature-level.ts";
 import type { Paths } from "../../brick/rpc/paths.ts";
 import type { BrickNumber } from "../../brick/sizes.ts";
-import { isLoopback } from "../state/hosts/access.ts";
 
 /**
  * Connects to the addresses of the other bricks, if this brick is a checker (closed-ports.ts).

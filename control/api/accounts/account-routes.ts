@@ -7,10 +7,9 @@ import {
   roles,
   tokenNamed,
 } from "../../../brick/cluster/records/accounts.ts";
-import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../../brick/rpc/address.ts";
 import { apiTokenName, tokenClientId, userName } from "../../state/accounts/account-schema.ts";
 import type { Command } from "../../state/commands.ts";
-import { isLoopback } from "../../state/hosts/access.ts";
 import { projectName } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
 import { pageInput, pageOf } from "../admin/lists.ts";

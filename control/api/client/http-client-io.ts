@@ -60,6 +60,8 @@ export function sendWithSecret(asked: MemberRequest): Promise<HttpReply> {
     agent: false,
     minVersion: "TLSv1.3",
     ciphers: memberCipher,
+    // No certificate counts here, and loading the system's slows every command.
+    ca: [],
     pskCallback: () => ({ psk, identity: memberIdentity }),
   };
   return sendToChecked(asked, options, (socket) => {

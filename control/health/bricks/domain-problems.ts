@@ -11,10 +11,9 @@ import {
 } from "../../../brick/cluster/placement/failure-domain.ts";
 import { machineName } from "../../../brick/cluster/placement/machines.ts";
 import { freeBytesOf, mayTake } from "../../../brick/cluster/space/brick-space.ts";
-import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../../brick/rpc/address.ts";
 import { voteSpread } from "../../planning/voters.ts";
 import { counted, listText } from "../../state/counted-text.ts";
-import { isLoopback } from "../../state/hosts/access.ts";
 import { ofAllVolumes, ofBricks } from "../concerns.ts";
 import { causesOf, type Finding, type HealthInput } from "../health-input.ts";
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ChapRecord } from "../../../brick/cluster/records/initiator-records.ts";
+import { isLoopback } from "../../../brick/rpc/address.ts";
 import { limits } from "../limits/limits.ts";
 import { TestCluster, uuid } from "../testing/test-cluster.ts";
 import {
@@ -8,7 +9,6 @@ import {
   accessRule,
   commonLuns,
   discoveryProof,
-  isLoopback,
   redirectTarget,
 } from "./access.ts";
 

@@ -94,11 +94,6 @@ export function discoveryProof(state: ClusterState, login: PortalLogin): Discove
   return login.loopback || anyOpen ? "none" : "unknown";
 }
 
-/** Whether only this machine can connect to the address. */
-export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127(?:\.\d{1,3}){3}$/.test(host);
-}
-
 /**
  * The brick to which a draining one redirects a host. Null if this brick is not draining, or no
  * other one is up. The host's name decides, so hosts spread, and a login that has proven nothing

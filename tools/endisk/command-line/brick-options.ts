@@ -1,11 +1,10 @@
 import type { DeviceClass } from "../../../brick/cluster/brick-reports.ts";
 import type { ClusterState } from "../../../brick/cluster/cluster-state.ts";
 import type { Log, LogLevel } from "../../../brick/platform/log-levels.ts";
-import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../../brick/rpc/address.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
 import type { HealthInput } from "../../../control/health/health-input.ts";
 import type { Command } from "../../../control/state/commands.ts";
-import { isLoopback } from "../../../control/state/hosts/access.ts";
 import type { StopDeadline } from "../runtime/stop-deadline-io.ts";
 import type { ReverseProxy } from "./proxy-options.ts";
 import type { SitePort } from "./site-options.ts";

@@ -1,6 +1,5 @@
 import type { Command } from "commander";
-import { parseAddress } from "../../../brick/rpc/address.ts";
-import { isLoopback } from "../../../control/state/hosts/access.ts";
+import { isLoopback, parseAddress } from "../../../brick/rpc/address.ts";
 import { dataFolderDefault } from "../client/find-cluster-io.ts";
 import { addressSchema, parseOption, UsageError } from "../command-line/options.ts";
 import { recoveryKeyOption } from "../keys/recovery-key-io.ts";

@@ -1,8 +1,7 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, join } from "node:path";
-import { keysFolder } from "../../../brick/crypt/key-file.ts";
-import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
+import { keysFolder, masterKeyBytes } from "../../../brick/crypt/master-key.ts";
 import { openPlainFile, readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { readText } from "../../../control/input/read-text.ts";
 import { syncFolder, writeDurably } from "../../linux/durable-files-io.ts";

@@ -4,9 +4,9 @@ import {
   domainOfName,
   keyFileBytes,
   keyFileName,
-  keysFolder,
   shortDomain,
 } from "../../../brick/crypt/key-file.ts";
+import { keysFolder } from "../../../brick/crypt/master-key.ts";
 import { VolumeCipher } from "../../../brick/crypt/volume-cipher.ts";
 import { Xts } from "../../../brick/crypt/xts.ts";
 import { DiskError } from "../../../brick/platform/platform.ts";

@@ -1,8 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { keysFolder } from "../../../brick/crypt/key-file.ts";
-import { masterKeyBytes } from "../../../brick/crypt/master-key.ts";
+import { keysFolder, masterKeyBytes } from "../../../brick/crypt/master-key.ts";
 import { readPlainFile } from "../../../brick/platform/linux/plain-file-io.ts";
 import { secretFolderOf } from "../../../control/api/api-secret-io.ts";
 import { writeDurably } from "../../linux/durable-files-io.ts";

@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../../brick/rpc/address.ts";
 import type { AttachGrant } from "../../../control/api/attach-protocol.ts";
 import { showGrant } from "../../../control/api/client/attach-client-io.ts";
-import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { address } from "../../../control/state/values.ts";
 import { textAt } from "../optional-files-io.ts";
 import { choosePortals } from "./choose-portals.ts";

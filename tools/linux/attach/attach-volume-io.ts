@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
-import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../../brick/rpc/address.ts";
 import { type AttachGrant, attachedHostPrefix } from "../../../control/api/attach-protocol.ts";
 import {
   leaveCluster,
@@ -9,7 +9,6 @@ import {
 } from "../../../control/api/client/attach-client-io.ts";
 import { devicePathOf } from "../../../control/api/hosts/multipath-config.ts";
 import type { JoinToken } from "../../../control/api/join-token.ts";
-import { isLoopback } from "../../../control/state/hosts/access.ts";
 import { CommandError, exitCode, exitOfFault } from "../../exit-codes.ts";
 import {
   type Attachment,

@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
-import { parseAddress } from "../../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../../brick/rpc/address.ts";
 import type { AttachGrant, GrantedPortal } from "../../../control/api/attach-protocol.ts";
-import { isLoopback } from "../../../control/state/hosts/access.ts";
 
 /** More paths add sessions and failover time, and no safety. */
 const portalsMax = 3;

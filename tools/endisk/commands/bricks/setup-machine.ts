@@ -1,11 +1,10 @@
 import { mkdirSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
-import { parseAddress } from "../../../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../../../brick/rpc/address.ts";
 import { blockedAmong } from "../../../../control/api/blocked-ports-io.ts";
 import { type JoinToken, parseJoinToken } from "../../../../control/api/join-token.ts";
 import { counted } from "../../../../control/state/counted-text.ts";
-import { isLoopback } from "../../../../control/state/hosts/access.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { shellUnit } from "../../../linux/brick-units.ts";
 import { installedBricks } from "../../../linux/installed-bricks-io.ts";

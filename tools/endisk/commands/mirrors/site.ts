@@ -1,9 +1,8 @@
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { sizeText } from "../../../../brick/metrics/size-text.ts";
-import { parseAddress } from "../../../../brick/rpc/address.ts";
+import { isLoopback, parseAddress } from "../../../../brick/rpc/address.ts";
 import type { Site } from "../../../../control/api/sites/site-routes.ts";
-import { isLoopback } from "../../../../control/state/hosts/access.ts";
 import { projectName, siteName, volumeName } from "../../../../control/state/values.ts";
 import { CommandError, exitCode } from "../../../exit-codes.ts";
 import { NewFile } from "../../../linux/held-name-io.ts";
