@@ -51,7 +51,7 @@ const repeatMsMax = 3_600_000;
 
 export function addClaim(endisk: Command): void {
   const claim = withExamples(
-    endisk.command("claim").description("Bring back Kubernetes' claims, and print their manifests"),
+    endisk.command("claim"),
     ["endisk claim restore shop | kubectl create -f -", "after a disaster"],
     ["endisk claim undelete shop data-0 | kubectl create -f -", "after a mistake"],
   );

@@ -46,9 +46,7 @@ type ScheduleOptions = VolumesOptions &
 type ChoiceOptions = AdminOptions & { volume?: string };
 
 export function addSnapshot(endisk: Command): void {
-  const snapshot = endisk
-    .command("snapshot")
-    .description("Keep volumes as they are now, to clone them or roll them back later");
+  const snapshot = endisk.command("snapshot");
 
   withClusterOptions(
     withLabelOption(snapshot.command("create <NAME>"))

@@ -56,9 +56,7 @@ type ResizeOptions = AdminOptions & {
 };
 
 export function addVolume(endisk: Command): void {
-  const volume = endisk
-    .command("volume")
-    .description("Manage volumes and the hosts that may use them");
+  const volume = endisk.command("volume");
 
   const create = withClusterOptions(
     volume.command("create <NAME>").description("Create a thin volume"),
