@@ -50,6 +50,8 @@ const backupSchema = z.object({
     /** The number of volumes in the snapshot. Each gets its own backup. */
     volumeCount: count,
   }),
+  /** What its run has uploaded, compressed. Absent in the backups of older builds. */
+  addedBytes: count.optional(),
   /** The removal lists (data due for pruning) known to include none of this backup's blocks. */
   checkedLists: z.array(z.string()),
   /** When the backup run last read the removal lists (store's clock). Absent until it completes. */

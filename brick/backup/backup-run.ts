@@ -111,6 +111,8 @@ class BackupRun {
   #lists: readonly NamedList[] = [];
   /** The removal lists known not to schedule any of this backup's data for pruning. */
   readonly #checked = new Set<string>();
+  /** What earlier attempts had uploaded, up to their last checkpoint. */
+  #resumedBytes = 0;
   #doneBytes = 0;
   #totalBytes = 0;
 
@@ -240,6 +242,7 @@ class BackupRun {
       sizeBytes,
       top: { hash: top.hash.toString("hex"), place: top.place.toString("hex") },
       ...this.#about,
+      addedBytes: this.#resumedBytes + this.#blocks.sentBytes + this.#pages.sentBytes,
       checkedLists: [...this.#checked].sort(),
     };
   }
@@ -286,6 +289,7 @@ class BackupRun {
     const { record } = begun;
     const leaves = await unlessDamagedBackup(() => repository.leaves(record));
     if (leaves === null || !(await this.#areReusable(leaves))) return null;
+    this.#resumedBytes = record.addedBytes ?? 0;
     const isDone = (index: number) => index < record.doneLeaves!;
     for (const index of leaves.filled().filter(isDone)) this.#leaves.set(index, leaves.at(index));
     for (const index of this.#visited.filter(isDone)) {

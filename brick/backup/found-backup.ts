@@ -13,6 +13,7 @@ export interface FoundBackup {
   labels?: Labels | undefined;
   protection?: Protection | undefined;
   sizeBytes: number;
+  addedBytes?: number | undefined;
   /** When the snapshot was taken, in ms since 1970. */
   takenMs: number;
   /** The id of the cluster that made the backup, as 32 hex digits. */
@@ -65,6 +66,7 @@ function describe(
     uuid: record?.volume.uuid ?? "",
     snapshot: record?.snapshot.id ?? "",
     sizeBytes: record?.sizeBytes ?? 0,
+    ...(record?.addedBytes !== undefined && { addedBytes: record.addedBytes }),
     takenMs: record?.snapshot.takenMs ?? 0,
     clusterId: record?.clusterId ?? "",
     lockedUntilMs: locks.get(name) ?? 0,

@@ -1,7 +1,7 @@
 import type { FoundBackup } from "../../brick/backup/found-backup.ts";
 import type { RepositoryAccess } from "../../brick/backup/store/repository-access.ts";
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
-import { workKeyOf } from "../../brick/cluster/records/backups.ts";
+import { repositoryById, workKeyOf } from "../../brick/cluster/records/backups.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import { crc32 } from "../../brick/crc32.ts";
 import { pauseFor } from "../../brick/platform/pause.ts";
@@ -12,6 +12,7 @@ import { type BrickNumber, MiB } from "../../brick/sizes.ts";
 import type { AdminFaultCode, AdminReply } from "../api/api.ts";
 import { type VerifyDeps, verifyRepository } from "./missing-backups.ts";
 import type { RepositoryKeys, SealedRepository } from "./repository-keys.ts";
+import { RepositorySizes } from "./repository-sizes.ts";
 import { faultCodeOf, storeFaultText } from "./store-fault.ts";
 import {
   backupWorkMessage,
@@ -69,9 +70,12 @@ export class RepositoryWork {
   readonly #jobs = new Map<string, Job>();
   /** By `workKeyOf`: the listing in progress, and the one that follows for later callers. */
   readonly #listings = new Map<string, { now: Listing; next: Listing | null }>();
+  readonly #sizes: RepositorySizes;
+  #pruneCount = 0;
 
   constructor(deps: RepositoryWorkDeps) {
     this.#deps = deps;
+    this.#sizes = new RepositorySizes(deps.platform.clock, deps.worker);
     deps.calls.handle(backupWorkMessage, (request, reply) => this.#serve(request).then(reply));
   }
 
@@ -122,7 +126,7 @@ export class RepositoryWork {
   }
 
   #begin(id: string, repository: SealedRepository, work: Work): Job {
-    const countsFor = work.name === "list" ? "" : workKeyOf(repository);
+    const countsFor = work.name === "list" || work.name === "size" ? "" : workKeyOf(repository);
     const running = [...this.#jobs.values()].filter(
       (job) => job.countsFor === countsFor && job.answer === null,
     );
@@ -194,6 +198,14 @@ export class RepositoryWork {
     }
   }
 
+  /** It changes with each backup to the repository, and with each prune. */
+  #versionOf({ id }: SealedRepository): string {
+    const state = this.#deps.state();
+    const newest = state.backedUp.filter(({ repository }) => repository === id);
+    const takenMs = newest.reduce((sum, backup) => sum + backup.takenMs, 0);
+    return `${takenMs} ${repositoryById(state, id)?.tendedMs} ${this.#pruneCount}`;
+  }
+
   async #carryOut(
     repository: SealedRepository,
     access: RepositoryAccess,
@@ -212,6 +224,8 @@ export class RepositoryWork {
         return worker.test(access);
       case "list":
         return this.#list(workKeyOf(repository), access);
+      case "size":
+        return this.#sizes.of(workKeyOf(repository), access, this.#versionOf(repository));
       case "measure":
         return worker.measure(access, work.backup);
       case "remove":
@@ -220,7 +234,7 @@ export class RepositoryWork {
       case "lock":
         return worker.lock(access, work.backup, work.untilMs);
       case "prune":
-        return worker.prune(access, work.isNow);
+        return worker.prune(access, work.isNow).finally(() => (this.#pruneCount += 1));
       case "verify":
         return verifyRepository(this.#deps, repository, access, work.share);
     }

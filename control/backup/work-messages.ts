@@ -33,6 +33,7 @@ const backup = z.object({
   labels: z.record(text, text).optional(),
   protection: protection.optional(),
   sizeBytes: count,
+  addedBytes: count.optional(),
   takenMs: count,
   clusterId: text,
   lockedUntilMs: count,
@@ -47,6 +48,8 @@ export const workAnswers = {
   list: z.array(backup),
   /** The `sampledDataBytes` of a backup, or null if none of it can be read. */
   measure: count.nullable(),
+  /** What all objects take, or null if that is not known yet. From feature level 2. */
+  size: count.nullable(),
   remove: z.null(),
   /** Whether the store enforces the lock. */
   lock: z.boolean(),
@@ -65,6 +68,7 @@ const workSchema = z.discriminatedUnion("name", [
   z.object({ name: z.literal("initialize") }),
   z.object({ name: z.literal("test") }),
   z.object({ name: z.literal("list") }),
+  z.object({ name: z.literal("size") }),
   z.object({ name: z.literal("measure"), backup: text }),
   z.object({ name: z.literal("remove"), backup: text }),
   z.object({ name: z.literal("lock"), backup: text, untilMs: count }),

@@ -5,6 +5,7 @@ export const sharedModules = [
   "../../../brick/cluster/records/request-labels.ts",
   "../../api/client/api-call.ts",
   "../../api/hosts/multipath-config.ts",
+  "../../api/resources/space-text.ts",
   "../../input/read-number.ts",
   "../../input/read-size.ts",
   "../../state/limits/default-share.ts",

@@ -56,7 +56,7 @@ const table: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
       "Show whether all is well, what to do if not, and how far long jobs are",
       async () => (await import("./commands/status.ts")).addStatus,
     ],
-    space: [
+    "space [VOLUME]": [
       "Show what holds the used space, the largest volume first",
       async () => (await import("./commands/space.ts")).addSpace,
     ],

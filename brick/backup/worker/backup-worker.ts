@@ -37,6 +37,8 @@ export interface BackupWorker {
   test(access: RepositoryAccess): Promise<StoreCheck[]>;
   /** Lists the complete backups, newest first. */
   list(access: RepositoryAccess): Promise<FoundBackup[]>;
+  /** The size of all objects in the repository. It takes a listing of them. */
+  storedBytes(access: RepositoryAccess): Promise<number>;
   /** Deletes a backup. Rejects with the fault `locked` if it is locked. */
   remove(access: RepositoryAccess, backup: string): Promise<void>;
   /** Locks a backup against deletion; a longer lock is kept. True if the store enforces it. */
@@ -72,6 +74,7 @@ export const noBackupWorker: BackupWorker = {
   initialize: refuse,
   test: refuse,
   list: refuse,
+  storedBytes: refuse,
   remove: refuse,
   lock: refuse,
   expire: refuse,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Clock } from "../../platform/platform.ts";
-import { MiB } from "../../sizes.ts";
+import { grainBytes, MiB } from "../../sizes.ts";
 import { backupIdOf, backupsFolder } from "../backup-record.ts";
 import { backUpVolume } from "../backup-run.ts";
 import { expireBackups, listBackups, lockBackup } from "../retention.ts";
@@ -250,4 +250,27 @@ test("checks of consecutive shares read all data, and each block once", async ()
     unreadBytes -= (await worker.verify(access, 1 / 8, at / 8)).readBytes;
   }
   assert.deepEqual([readBytes > 0, unreadBytes], [true, 0]);
+});
+
+test("each backup tells what it added, and the repository what all its objects take", async () => {
+  const scene = new BackupScene();
+  await scene.create(true);
+  const { worker, access } = workerOn(scene.store, scene.clock, scene);
+  const volume = new MemoryVolume(1, 4 * MiB);
+  for (const [grainCount, first] of [
+    [16, 0],
+    [4, 16],
+  ] as const) {
+    const beforeBytes = await worker.storedBytes(access);
+    for (let at = 0; at < grainCount; at += 1) volume.writeRandom(first + at);
+    const volumes = [{ ...volume, base: "", source: volume.snapshot().since(null) }];
+    const run = await worker.run(access, { ...scene.about(volume), ...unwatched, volumes });
+    const listed = await worker.list(access);
+    const { addedBytes = 0 } = listed.find(({ digest }) => digest === run.backups[0]!.digest)!;
+    const afterBytes = await worker.storedBytes(access);
+    assert.equal(afterBytes, scene.store.usedBytes());
+    assert.ok(addedBytes >= grainCount * grainBytes, `${addedBytes} bytes`);
+    // The rest are its record, and the indexes of its packs.
+    assert.ok(Math.abs(afterBytes - beforeBytes - addedBytes) < 8192);
+  }
 });

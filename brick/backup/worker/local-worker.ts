@@ -163,6 +163,14 @@ export class LocalWorker implements BackupWorker {
     return this.#with(access, foundBackups);
   }
 
+  storedBytes(access: RepositoryAccess): Promise<number> {
+    return this.#using(access, async (store) => {
+      let sum = 0;
+      for await (const { sizeBytes } of store.list("")) sum += sizeBytes;
+      return sum;
+    });
+  }
+
   remove(access: RepositoryAccess, backup: string): Promise<void> {
     return this.#with(access, (repository) => removeBackup(repository, backupsFolder + backup));
   }

@@ -64,6 +64,7 @@ export class WorkerProcess implements BackupWorker {
   readonly lock = this.#forward("lock");
   readonly expire = this.#forward("expire");
   readonly prune = this.#forward("prune");
+  readonly storedBytes = this.#forward("storedBytes");
   readonly measure = this.#forward("measure");
   readonly verify = this.#forward("verify");
   readonly #cacheFolder: string;

@@ -29,6 +29,7 @@ import { about, knownTime, listOf, time } from "../resources/fields.ts";
 import { calendarInput } from "../snapshots/schedule-fields.ts";
 import { selectorField } from "../snapshots/selectors.ts";
 import { idField, volumesField } from "../snapshots/snapshot-routes.ts";
+import { storedBytesOf } from "../space/repository-space.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
 import { limitsField, protectionInput, uuidField } from "../volumes/volume-routes.ts";
 import { scheduleBackups } from "./backup-scheduling.ts";
@@ -73,11 +74,17 @@ export const repositoryRoutes = {
     summary: "List the repositories, which keep backups outside the cluster",
     role: "viewer",
     commands: ["repository list"],
-    input: z.object({}),
+    input: z.object({
+      sizes: about(z.boolean().default(false), "add `storedBytes`, for which the stores are asked"),
+    }),
     reply: listOf(repository),
-    act: async (admin) => {
+    act: async (admin, { sizes }) => {
       const { repositories } = await admin.fresh();
-      return { items: Object.values(repositories).sort(byName).map(repositoryView) };
+      const viewOf = async (record: (typeof repositories)[string]) => ({
+        ...repositoryView(record),
+        ...(sizes && { storedBytes: await storedBytesOf(admin, record) }),
+      });
+      return { items: await Promise.all(Object.values(repositories).sort(byName).map(viewOf)) };
     },
   }),
   "POST /v1/repositories": route({

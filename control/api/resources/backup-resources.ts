@@ -20,6 +20,7 @@ export const repository = z
     encrypted: z.boolean(),
     confirmed: about(z.boolean(), "the key in its recovery file was typed in again"),
     bytesPerSecondMax: about(bytes.optional(), "the bandwidth limit of backups, if there is one"),
+    storedBytes: about(bytes.optional(), "if asked for and known: what all its objects take"),
     brick: about(brickNumber.optional(), "the only brick that can reach it, if not all can"),
     problems,
   })
@@ -48,6 +49,7 @@ export const backup = z
     labels,
     volumeUuid: about(z.string(), "it tells apart volumes that had the same name"),
     sizeBytes: bytes,
+    addedBytes: about(bytes.optional(), "what it added to the repository, compressed"),
     takenAt: about(time, "when its snapshot was taken"),
     clusterId: about(z.string(), "the cluster that it came from"),
     lockedUntil: about(time.optional(), "it cannot be deleted before this time"),
@@ -64,9 +66,10 @@ export type Backup = z.infer<typeof backup>;
 
 export function backupView(repository: string, found: FoundBackup): Backup {
   const { backup: id, digest, volume, sizeBytes, clusterId, takenMs, lockedUntilMs } = found;
+  const { addedBytes } = found;
   const times = { takenAt: timeOf(takenMs), lockedUntil: knownTime(lockedUntilMs) };
   const owner = { volume, volumeUuid: found.uuid, project: found.project, labels: found.labels };
-  return { repository, id, digest, ...owner, sizeBytes, clusterId, ...times };
+  return { repository, id, digest, ...owner, sizeBytes, addedBytes, clusterId, ...times };
 }
 
 export const backupSchedule = z

@@ -34,7 +34,7 @@ export const spaceReport = z
     ),
     cluster: about(
       z.object({ usedBytes: bytes, parts: spaceParts }).optional(),
-      "the used space of the status, and the parts that add up to it; absent for a project",
+      "the used space of the status, and the parts that add up to it; absent for a project or one volume",
     ),
     volumes: about(z.array(volumeSpace), "the largest first; bytes on the bricks, with all copies"),
   })

@@ -19,15 +19,18 @@ import type { SpaceReport, VolumeSpace } from "../resources/space-resources.ts";
  * only garbage collection can find out, and the report shows that difference as a part of its own.
  */
 
-export async function reportSpace(admin: Admin): Promise<SpaceReport> {
+export async function reportSpace(admin: Admin, volume?: string): Promise<SpaceReport> {
   if (!hasFeature(await admin.fresh(), "spaceCounts")) {
     const message = "the space of volumes needs feature level 2: run `endisk upgrade --finish`";
     throw new Refusal("conflict", message);
   }
   const { state } = admin;
-  const [{ answers, count }, stats] = await Promise.all([askBricks(admin, []), admin.stats()]);
-  const volumes = volumeSpaces(state, answers);
-  if (admin.project !== undefined) return { count, volumes };
+  const only = volume === undefined ? null : admin.volume(volume).uuid;
+  const isWhole = only === null && admin.project === undefined;
+  const asked = [askBricks(admin, []), isWhole ? admin.stats() : null] as const;
+  const [{ answers, count }, stats] = await Promise.all(asked);
+  const volumes = volumeSpaces(state, answers).filter(({ uuid }) => uuid === (only ?? uuid));
+  if (stats === null) return { count, volumes };
   return { count, cluster: clusterSpace(state, stats, volumes, answers), volumes };
 }
 

@@ -14,9 +14,9 @@ export const spaceRoutes = {
     role: "viewer",
     forProjects: true,
     commands: ["space"],
-    input: z.object({}),
+    input: z.object({ volume: about(volumeName.optional(), "only this volume") }),
     reply: spaceReport,
-    act: reportSpace,
+    act: (admin, { volume }) => reportSpace(admin, volume),
   }),
   "POST /v1/snapshots/delete": route({
     summary: "Delete a list or a range of snapshots, all or none; a dry run says what that frees",

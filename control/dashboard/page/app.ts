@@ -23,6 +23,7 @@ import { type Children, html } from "./parts/html.ts";
 import { withCode } from "./parts/notice.ts";
 import { ProjectsPage } from "./projects/projects-page.ts";
 import { ReceiversPage } from "./receivers/receivers-page.ts";
+import { SpacePage } from "./space/space-page.ts";
 import { sentence } from "./text/words.ts";
 import { AttachPage } from "./volumes/attach-page.ts";
 import { CreateVolumePage } from "./volumes/create-volume-page.ts";
@@ -116,6 +117,8 @@ function shown(place: Place, { newHost }: Carried) {
       return html`<${OverviewPage} />`;
     case "volumes":
       return html`<${VolumesPage} />`;
+    case "space":
+      return html`<${SpacePage} />`;
     case "volume":
       return html`<${VolumePage} key=${place.volume} name=${place.volume} />`;
     case "attach":

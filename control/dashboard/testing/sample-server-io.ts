@@ -26,6 +26,7 @@ import {
   sampleUsers,
 } from "./sample-cluster.ts";
 import { sampleMirrors } from "./sample-mirrors.ts";
+import { sampleSpace } from "./sample-space.ts";
 
 /** Serves the dashboard with a read-only sample cluster. */
 
@@ -88,6 +89,7 @@ async function answer(
     "/v1/deleted-volumes": () => ({ items: deleted }),
     "/v1/events": () => ({ items: events }),
     "/v1/snapshots": () => ({ items: sampleSnapshots }),
+    "/v1/space": () => sampleSpace(live),
     "/v1/schedules": () => ({ items: sampleSchedules }),
     "/v1/journals": () => ({ items: sampleJournals }),
     "/v1/repositories": () => ({ items: live.volumes.media ? sampleRepositories : [] }),

@@ -2,12 +2,17 @@ import type { Command } from "commander";
 import { sizeText } from "../../../brick/metrics/size-text.ts";
 import type { SpaceReport } from "../../../control/api/resources/space-resources.ts";
 import { countTexts, partsShown } from "../../../control/api/resources/space-text.ts";
+import { volumeName } from "../../../control/state/values.ts";
+import { parseOptional } from "../command-line/options.ts";
 import { table } from "../command-line/table.ts";
 import { type AdminOptions, askAndPrint, withClusterOptions } from "./admin.ts";
 
 export function addSpace(endisk: Command): void {
-  withClusterOptions(endisk.command("space")).action((options: AdminOptions) =>
-    askAndPrint(options, "GET /v1/space", {}, spaceText),
+  withClusterOptions(endisk.command("space [VOLUME]")).action(
+    (given: string | undefined, options: AdminOptions) => {
+      const volume = parseOptional("VOLUME", given, volumeName) ?? undefined;
+      return askAndPrint(options, "GET /v1/space", { volume }, spaceText);
+    },
   );
 }
 

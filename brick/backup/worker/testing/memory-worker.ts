@@ -194,6 +194,10 @@ export class MemoryWorker implements BackupWorker {
     return (await digestOfSource(source)).toString("hex");
   }
 
+  async storedBytes(access: RepositoryAccess): Promise<number> {
+    return this.#repositories.of(access).reduce((sum, it) => sum + it.content.size * grainBytes, 0);
+  }
+
   async measure(access: RepositoryAccess, backup: string): Promise<number> {
     const found = this.#repositories.of(access).find((stored) => stored.backup === backup)!;
     return sampledDataBytes(found.sizeBytes, async (grain) => found.content.get(grain) ?? null);

@@ -44,7 +44,7 @@ export function BackupsPage() {
   const isMaking = useRef(false);
   const everyMs = isMaking.current ? watchEveryMs : pollEveryMs;
   const version = `${changes} ${Math.floor(now.getTime() / everyMs)}`;
-  const repositories = useList("GET /v1/repositories", {}, version);
+  const repositories = useList("GET /v1/repositories", { sizes: true }, version);
   const backupStatuses = useList("GET /v1/backup-status", {}, version);
   const schedules = useList("GET /v1/backup-schedules", {}, version);
   isMaking.current =

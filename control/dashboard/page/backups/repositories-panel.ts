@@ -4,7 +4,7 @@ import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
 import { tag } from "../parts/notice.ts";
 import { problemMark } from "../parts/problems.ts";
-import { megabytes } from "../text/size.ts";
+import { megabytes, sizeText } from "../text/size.ts";
 
 export type RepositoryVerb = "confirm" | "restore" | "test" | "forget";
 
@@ -26,6 +26,7 @@ export function repositoriesPanel(
         : []),
     ];
     const limits = [
+      repository.storedBytes !== undefined && `takes ${sizeText(repository.storedBytes)}`,
       brick !== undefined && `only brick ${brick} reaches it`,
       bytesPerSecondMax !== undefined && `at most ${megabytes(bytesPerSecondMax)} MB/s`,
     ].filter(Boolean);

@@ -86,7 +86,7 @@ function Choose({ repository, backups, onClose }: ChooseProps) {
           onChange=${(event: Event) => choose(own[Number(typed(event))]!)}>
           ${own.map(
             (backup, at) =>
-              html`<option value=${at} selected=${backup === chosen}>${momentText(new Date(backup.takenAt), now)}${isDamaged(backup) && ", may be damaged"}</option>`,
+              html`<option value=${at} selected=${backup === chosen}>${momentText(new Date(backup.takenAt), now)}${backup.addedBytes !== undefined && `, added ${sizeText(backup.addedBytes)}`}${isDamaged(backup) && ", may be damaged"}</option>`,
           )}</select></div>
     </div>
     ${problemMark(chosen)}

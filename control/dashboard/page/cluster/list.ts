@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { AdminReply } from "../../../api/api.ts";
 import type { FieldsOf, InputOf, ReplyOf, RouteName } from "../../../api/client/api-call.ts";
 import type { Live } from "../../../api/resources/cluster-resources.ts";
@@ -15,16 +15,26 @@ const retryMs = 5_000;
 /** These are answers, which a retry would not change. */
 const finalCodes: readonly string[] = ["forbidden", "sign_in", "not_found", "invalid"];
 
-/**
- * Fetches a list that GET /v1/live does not include, and refetches it when `version` changes. A
- * load that fails is retried, and the frame says meanwhile that a part of the page is unknown.
- */
+/** Like `useReply`, for the items of a list. */
 export function useList<Name extends ListRoute>(
   route: Name,
   fields: InputOf<Name>,
   version: unknown,
 ): AdminReply<ItemOf<Name>[]> | null {
-  const [list, setList] = useState<AdminReply<ItemOf<Name>[]> | null>(null);
+  const reply = useReply(route, fields, version) as AdminReply<{ items: ItemOf<Name>[] }> | null;
+  return useMemo(() => (reply?.ok ? { ok: true, value: reply.value.items } : reply), [reply]);
+}
+
+/**
+ * Fetches what GET /v1/live does not include, and refetches it when `version` changes. A
+ * load that fails is retried, and the frame says meanwhile that a part of the page is unknown.
+ */
+export function useReply<Name extends RouteName & `GET ${string}`>(
+  route: Name,
+  fields: InputOf<Name>,
+  version: unknown,
+): AdminReply<ReplyOf<Name>> | null {
+  const [list, setList] = useState<AdminReply<ReplyOf<Name>> | null>(null);
   const [retries, setRetries] = useState(0);
   /** The numbers of the last request, and of the newest one whose reply counts. */
   const turns = useRef({ asked: 0, answered: 0 }).current;
@@ -40,8 +50,7 @@ export function useList<Name extends ListRoute>(
       if (fault !== null && turn === turns.asked)
         timer = window.setTimeout(() => setRetries(turn), retryMs);
       // The old list stays, because a dialog that depends on it may be open.
-      if (reply.ok) setList({ ok: true, value: (reply.value as { items: ItemOf<Name>[] }).items });
-      else setList((old) => (old?.ok ? old : reply));
+      setList((old) => (old?.ok && !reply.ok ? old : reply));
     });
     return () => clearTimeout(timer);
   }, [route, JSON.stringify(fields), version, retries]);

@@ -8,6 +8,7 @@ export type Place =
       readonly at:
         | "overview"
         | "volumes"
+        | "space"
         | "create-volume"
         | "bricks"
         | "hosts"
@@ -34,6 +35,7 @@ export function placeOf(path: string): Place {
   if (first === "") return { at: "overview" };
   const known = [
     "volumes",
+    "space",
     "create-volume",
     "bricks",
     "hosts",
@@ -97,7 +99,7 @@ export const navigation: readonly NavigationItem[] = [
     text: "Volumes",
     picture: "volume",
     key: "v",
-    places: ["volumes", "volume", "attach", "create-volume"],
+    places: ["volumes", "volume", "attach", "create-volume", "space"],
   },
   { path: "/bricks", text: "Bricks", picture: "brick", key: "b", places: ["bricks"] },
   { path: "/hosts", text: "Hosts", picture: "host", key: "h", places: ["hosts"] },

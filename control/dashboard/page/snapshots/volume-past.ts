@@ -1,12 +1,14 @@
 import { useState } from "preact/hooks";
 import type { Volume } from "../../../api/resources/cluster-resources.ts";
-import { useList, versionOf } from "../cluster/list.ts";
+import { useList, useReply, versionOf } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { loadingRows } from "../parts/empty.ts";
 import { type Children, html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { problemMark } from "../parts/problems.ts";
 import { refusalNotice } from "../parts/refusal.ts";
+import { DeleteSnapshots } from "../space/delete-snapshots.ts";
+import { sizeText } from "../text/size.ts";
 import { ChangeRules } from "./change-rules.ts";
 import { pastText, scheduleText } from "./keep-rules.ts";
 import {
@@ -34,7 +36,11 @@ const questions: Readonly<Record<PastVerb, (props: PastQuestionProps) => unknown
 const rowsAtOnce = 12;
 
 type Asked =
-  { readonly verb: PastVerb; readonly recoveryPoint: RecoveryPoint } | "snapshot" | "rules" | null;
+  | { readonly verb: PastVerb; readonly recoveryPoint: RecoveryPoint }
+  | "snapshot"
+  | "rules"
+  | "several"
+  | null;
 
 interface VolumePastProps {
   readonly volume: Volume;
@@ -55,6 +61,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   const snapshots = useList("GET /v1/snapshots", { volume: name }, version);
   const schedules = useList("GET /v1/schedules", {}, version);
   const journals = useList("GET /v1/journals", {}, version);
+  const space = useReply("GET /v1/space", { volume: name }, version);
   // Wait for all three lists, so that the layout does not shift as they arrive.
   if (snapshots === null || schedules === null || journals === null) return loadingRows();
   const covering = schedules.ok ? schedules.value.filter((it) => it.volumes.includes(name)) : [];
@@ -70,6 +77,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
   const onAsk = (verb: PastVerb, recoveryPoint: RecoveryPoint) => ask({ verb, recoveryPoint });
   const areRulesKnown = schedules.ok && journals.ok;
   const rules = `${selected.join("")}${selected.length > 0 ? "This volume alone: " : ""}${pastText(schedule, journal, now)}.`;
+  const held = space?.ok && space.value.count !== "incomplete" ? space.value.volumes[0] : undefined;
   const list = snapshots.ok ? snapshots.value : [];
   return html`
     <${RecoveryTimeline} volume=${volume} past=${{ snapshots: list, journal }} ask=${onAsk} />
@@ -85,12 +93,15 @@ export function VolumePast({ volume, children }: VolumePastProps) {
       ${!snapshots.ok && html`<div class="pad">${refusalNotice(snapshots.fault)}</div>`}
       ${list.length > 0 && snapshotTable(list.slice(0, rows), now, mayChange ? onAsk : null)}
       ${
-        list.length > rows &&
-        html`<footer><span>${rows} of ${list.length}</span>
-          <button class="button small" onClick=${() => setRows(rows + 50)}>Show more</button></footer>`
+        (list.length > 0 || journal !== null) &&
+        html`<footer><span>${list.length > rows && `${rows} of ${list.length}. `}${held && `History takes ${sizeText(held.historyBytes)}, with copies.`}</span>
+          <span class="actions">
+            ${list.length > 1 && mayChange && html`<button class="button small" onClick=${() => ask("several")}>Delete several</button>`}
+            ${list.length > rows && html`<button class="button small" onClick=${() => setRows(rows + 50)}>Show more</button>`}</span></footer>`
       }
     </section><div class="stack"><${VolumeBackups} volume=${name} version=${version} />${children}</div></div>
     ${asked === "snapshot" && html`<${TakeSnapshot} volume=${name} onClose=${onClose} />`}
+    ${asked === "several" && html`<${DeleteSnapshots} snapshots=${list} onClose=${onClose} />`}
     ${asked === "rules" && html`<${ChangeRules} volume=${name} schedule=${schedule} journal=${journal} onClose=${onClose} />`}
     ${
       asked !== null &&

@@ -33,7 +33,7 @@ export function VolumesPage() {
     );
   return html`<div class="page">
     <header class="title">
-      <div><h1>Volumes</h1>${all.length > 0 && html`<p>${counted(all.length, "volume")}, ${sizeText(written)} written.</p>`}</div>
+      <div><h1>Volumes</h1>${all.length > 0 && html`<p>${counted(all.length, "volume")}, ${sizeText(written)} written. <a class="link" href="/space">What holds the space?</a></p>`}</div>
       <div class="actions">
         ${
           all.length > 1 &&

@@ -2,7 +2,7 @@ import { keepText } from "../../../../brick/cluster/records/keep-rule.ts";
 import { claimOf, inheritedLabels } from "../../../../brick/cluster/records/labels.ts";
 import { exactDurationText } from "../../../../brick/metrics/duration-text.ts";
 import { progressText } from "../../../../brick/metrics/progress.ts";
-import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
+import { exactSizeText, sizeText } from "../../../../brick/metrics/size-text.ts";
 import { printable } from "../../../../brick/printable.ts";
 import type {
   Backup,
@@ -29,10 +29,15 @@ export function backupsText(backups: readonly Backup[]): string {
     sharedNames.has(one.volume) ? `${one.volume} (${one.volumeUuid})` : one.volume,
     timeText(one.takenAt),
     exactSizeText(one.sizeBytes),
+    one.addedBytes === undefined ? "-" : sizeText(one.addedBytes),
     digests[at]!,
     one.lockedUntil === undefined ? "" : timeText(one.lockedUntil),
   ]);
-  return ownedTable(["id", "volume", "taken", "size", "digest", "locked until"], rows, backups);
+  return ownedTable(
+    ["id", "volume", "taken", "size", "added", "digest", "locked until"],
+    rows,
+    backups,
+  );
 }
 
 export function missingBackupsText(missing: readonly MissingBackup[]): string {

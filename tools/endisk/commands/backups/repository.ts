@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
 import { z } from "zod";
-import { exactSizeText } from "../../../../brick/metrics/size-text.ts";
+import { exactSizeText, sizeText } from "../../../../brick/metrics/size-text.ts";
 import { hasExisted } from "../../../../control/api/client/api-call.ts";
 import type { Repository, StoreCheck } from "../../../../control/api/resources/backup-resources.ts";
 import {
@@ -79,7 +79,9 @@ export function addRepository(endisk: Command): void {
   withClusterOptions(
     repository.command("list").description("List the repositories that the cluster knows"),
   ).action((options: AdminOptions) =>
-    askAndPrint(options, "GET /v1/repositories", {}, ({ items }) => repositoriesText(items)),
+    askAndPrint(options, "GET /v1/repositories", { sizes: true }, ({ items }) =>
+      repositoriesText(items),
+    ),
   );
 
   withClusterOptions(
@@ -286,11 +288,20 @@ function repositoriesText(repositories: readonly Repository[]): string {
   const rows = repositories.map((one) => [
     one.name,
     one.address,
+    one.storedBytes === undefined ? "-" : sizeText(one.storedBytes),
     one.encrypted ? "yes" : "no",
     one.confirmed ? "yes" : "NO",
     one.bytesPerSecondMax === undefined ? "-" : `${exactSizeText(one.bytesPerSecondMax)}/s`,
     one.brick === undefined ? "any" : `brick ${one.brick}`,
   ]);
-  const heads = ["repository", "address", "encrypted", "key written down", "at most", "reached by"];
+  const heads = [
+    "repository",
+    "address",
+    "takes",
+    "encrypted",
+    "key written down",
+    "at most",
+    "reached by",
+  ];
   return resourceTable(heads, rows, repositories);
 }
