@@ -1,7 +1,8 @@
-import type { BackupGrain } from "../cluster/snapshot-source.ts";
+import type { BackupGrain, DataProgress } from "../cluster/snapshot-source.ts";
 import { grainBytes } from "../sizes.ts";
 import { type BackupRecord, topOf } from "./backup-record.ts";
 import { blockHash, fanOut, pageCounts } from "./digest.ts";
+import { inParallel } from "./pack-reader.ts";
 import { type Entries, type Entry, entryIn, isZero, pageOf, unknownEntry } from "./page.ts";
 import { DamagedBackupError, type Repository, unlessDamagedBackup } from "./repository.ts";
 
@@ -13,7 +14,10 @@ export class BackupReader {
   readonly record: BackupRecord;
   readonly #repository: Repository;
   readonly #leaves: Entries;
+  /** The leaf pages that list data, in ascending order. */
+  readonly filledLeaves: readonly number[];
   readonly #pages = new Map<number, Promise<Buffer>>();
+  #totalBytes: number | null = null;
 
   /** Rejects with a DamagedBackupError if the top page is damaged, so that nothing can be read. */
   static async open(repository: Repository, record: BackupRecord): Promise<BackupReader> {
@@ -29,22 +33,51 @@ export class BackupReader {
     this.#repository = repository;
     this.record = record;
     this.#leaves = leaves;
+    this.filledLeaves = leaves.filled();
   }
 
   get sizeBytes(): number {
     return this.record.sizeBytes;
   }
 
-  /** Whether the leaf page that covers this grain lists any data. */
-  hasData(grain: number): boolean {
-    return !isZero(this.#leaves.at(Math.floor(grain / fanOut)));
+  async nextData(grain: number): Promise<number> {
+    const leaf = this.filledLeaves[this.#filledBefore(grain)];
+    return leaf === undefined ? this.sizeBytes / grainBytes : Math.max(grain, leaf * fanOut);
   }
 
-  async nextData(grain: number): Promise<number> {
-    const endGrain = this.sizeBytes / grainBytes;
-    let next = grain;
-    while (next < endGrain && !this.hasData(next)) next += fanOut - (next % fanOut);
-    return Math.min(next, endGrain);
+  /** The bytes that are not zeros in these leaves. Those under a damaged page do not count. */
+  async dataBytesIn(leaves: readonly number[]): Promise<number> {
+    let grainCount = 0;
+    await inParallel(leaves, async (leaf) => {
+      const page = await unlessDamagedBackup(() => this.#page(leaf));
+      if (page === null) return;
+      for (let at = 0; at < fanOut; at += 1) if (!isZero(entryIn(page, at))) grainCount += 1;
+    });
+    return grainCount * grainBytes;
+  }
+
+  /** Takes the leaves for equally full. Beyond `pagesMax` of them, a sample gives the total. */
+  async progressAt(grain: number): Promise<DataProgress> {
+    const { length } = this.filledLeaves;
+    if (this.#totalBytes === null) {
+      const step = Math.ceil(length / pagesMax);
+      const sample = this.filledLeaves.filter((_, at) => at % step === 0);
+      const sampledBytes = await this.dataBytesIn(sample);
+      this.#totalBytes = Math.round((sampledBytes * length) / (sample.length || 1));
+    }
+    const doneBytes = Math.floor(this.#totalBytes * (this.#filledBefore(grain) / (length || 1)));
+    return { doneBytes, totalBytes: this.#totalBytes };
+  }
+
+  /** The number of leaves with data that end at `grain` or before it. */
+  #filledBefore(grain: number): number {
+    let [low, high] = [0, this.filledLeaves.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.filledLeaves[middle]! + 1) * fanOut <= grain) low = middle + 1;
+      else high = middle;
+    }
+    return low;
   }
 
   /** Rejects with a DamagedBackupError if a block is damaged or gone. */

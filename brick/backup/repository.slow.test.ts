@@ -412,9 +412,16 @@ test("restoring a nearly empty volume of 1 TiB to a new file reads and writes on
     read: () => assert.fail("a hole was read"),
     write: async (at: number) => void written.push(at / grainBytes),
   };
+  const reader = await BackupReader.open(repository, record);
+  const progress = [await reader.progressAt(0), await reader.progressAt(256)];
+  const totalBytes = 3 * grainBytes;
+  assert.deepEqual(
+    progress,
+    [0, totalBytes].map((doneBytes) => ({ doneBytes, totalBytes })),
+  );
   const totals = new Set<number>();
-  await restoreTo(await BackupReader.open(repository, record), target, (_, all) => totals.add(all));
-  assert.deepEqual([written, [...totals]], [[0, 1, 2], [16 * MiB]]);
+  await restoreTo(reader, target, (_, all) => totals.add(all));
+  assert.deepEqual([written, [...totals]], [[0, 1, 2], [3 * grainBytes]]);
 });
 
 test("no name in a repository has a character that exFAT or SMB refuses", async () => {

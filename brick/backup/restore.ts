@@ -20,6 +20,8 @@ export interface DamagedRange {
   readonly lengthBytes: number;
 }
 
+const leafBytes = fanOut * grainBytes;
+
 type OnProgress = (doneBytes: number, totalBytes: number) => void;
 
 /** The grains of one leaf page of the hash tree: 16 MiB, or less at the end of the volume. */
@@ -32,28 +34,49 @@ interface Leaf {
  * Writes a backup to a target as large as the volume. Returns the damaged or missing ranges, which
  * are left untouched. Blocks that the target already holds are not fetched, so an interrupted
  * restore resumes, and a disk that changed little is restored quickly. Ranges that are empty in
- * both cost nothing, and do not count as progress.
+ * both cost nothing. Progress counts the backup's data.
  */
 export async function restoreTo(
   reader: BackupReader,
   target: RestoreTarget,
   progress: OnProgress,
 ): Promise<DamagedRange[]> {
-  const leaves = leavesOf(reader).filter(
-    ({ first, count }) =>
-      reader.hasData(first) || target.mayHaveData(first * grainBytes, count * grainBytes),
-  );
-  const totalBytes = leaves.reduce((sum, { count }) => sum + count * grainBytes, 0);
+  const filled = new Set(reader.filledLeaves);
+  const countLeaf = await leafCounter(reader, progress);
   const damaged: number[] = [];
-  let doneBytes = 0;
-  await inParallel(leaves, async (leaf) => {
-    damaged.push(...(await restoreLeaf(reader, target, leaf)));
-    doneBytes += leaf.count * grainBytes;
-    progress(doneBytes, totalBytes);
+  await inParallel([...filled.union(new Set(usedLeaves(reader, target)))], async (index) => {
+    damaged.push(...(await restoreLeaf(reader, target, leafAt(reader, index))));
+    if (filled.has(index)) countLeaf();
   });
   return runsOf(damaged.sort((a, b) => a - b)).map(([grain, length]) => {
     return { offsetBytes: grain * grainBytes, lengthBytes: length * grainBytes };
   });
+}
+
+/** Returns a function that reports one more leaf with data as done. */
+async function leafCounter(reader: BackupReader, progress: OnProgress): Promise<() => void> {
+  const { totalBytes } = await reader.progressAt(0);
+  let doneCount = 0;
+  progress(0, totalBytes);
+  return () => {
+    doneCount += 1;
+    progress(Math.floor(totalBytes * (doneCount / reader.filledLeaves.length)), totalBytes);
+  };
+}
+
+/** The leaves in which the target may have data. Halving passes a hole of any size at once. */
+function* usedLeaves(
+  reader: BackupReader,
+  target: RestoreTarget,
+  first = 0,
+  end = Math.ceil(reader.sizeBytes / leafBytes),
+): Iterable<number> {
+  const endBytes = Math.min(end * leafBytes, reader.sizeBytes);
+  if (!target.mayHaveData(first * leafBytes, endBytes - first * leafBytes)) return;
+  if (end - first <= 1) return yield first;
+  const middle = Math.floor((first + end) / 2);
+  yield* usedLeaves(reader, target, first, middle);
+  yield* usedLeaves(reader, target, middle, end);
 }
 
 /** Returns the grains that are damaged. */
@@ -83,31 +106,27 @@ async function restoreLeaf(reader: BackupReader, target: RestoreTarget, { first,
  * DamagedBackupError at the first damaged block, because a stream cannot have a gap.
  */
 export async function* streamOf(reader: BackupReader, progress: OnProgress): AsyncIterable<Buffer> {
-  const leaves = leavesOf(reader);
-  const zeros = Buffer.alloc(fanOut * grainBytes);
-  for (const { first, count } of leaves) {
-    if (!reader.hasData(first)) yield zeros.subarray(0, count * grainBytes);
-    else yield* (await reader.read(first, count)).map((block) => block ?? zeroBlock);
-    progress((first + count) * grainBytes, reader.sizeBytes);
+  const filled = new Set(reader.filledLeaves);
+  const zeros = Buffer.alloc(leafBytes);
+  const countLeaf = await leafCounter(reader, progress);
+  for (let index = 0; index * leafBytes < reader.sizeBytes; index += 1) {
+    const { first, count } = leafAt(reader, index);
+    if (!filled.has(index)) yield zeros.subarray(0, count * grainBytes);
+    else {
+      yield* (await reader.read(first, count)).map((block) => block ?? zeroBlock);
+      countLeaf();
+    }
   }
 }
 
 /** The bytes of the volume that are not zeros. Those under a damaged page do not count. */
-export async function dataBytesOf(reader: BackupReader): Promise<number> {
-  let grainCount = 0;
-  const leaves = leavesOf(reader).filter(({ first }) => reader.hasData(first));
-  await inParallel(leaves, async ({ first, count }) => {
-    const entries = await unlessDamagedBackup(() => reader.entries(first, count));
-    grainCount += entries?.filter((entry) => !isZero(entry)).length ?? 0;
-  });
-  return grainCount * grainBytes;
+export function dataBytesOf(reader: BackupReader): Promise<number> {
+  return reader.dataBytesIn(reader.filledLeaves);
 }
 
-function leavesOf({ sizeBytes }: BackupReader): Leaf[] {
-  const grainCount = sizeBytes / grainBytes;
-  return Array.from({ length: Math.ceil(grainCount / fanOut) }, (_, at) => {
-    return { first: at * fanOut, count: Math.min(fanOut, grainCount - at * fanOut) };
-  });
+function leafAt({ sizeBytes }: BackupReader, index: number): Leaf {
+  const first = index * fanOut;
+  return { first, count: Math.min(fanOut, sizeBytes / grainBytes - first) };
 }
 
 const zeroBlock = Buffer.alloc(grainBytes);

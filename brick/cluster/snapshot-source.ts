@@ -38,6 +38,12 @@ export interface SnapshotSource {
 /** Null is all zeros. "damaged" means that the repository answers, but lacks the right bytes. */
 export type BackupGrain = Buffer | null | "damaged";
 
+/** A part of a backup's data, and all of them. Empty space does not count. */
+export interface DataProgress {
+  readonly doneBytes: number;
+  readonly totalBytes: number;
+}
+
 /** Read access to a backup, for a volume that is being restored from it. */
 export interface VolumeBackup {
   /** 0 if nothing is left of the backup. */
@@ -51,4 +57,6 @@ export interface VolumeBackup {
    * The first grain from `grain` on that may have data, or the grain count. Rejects like `read`.
    */
   nextData(grain: number): Promise<number>;
+  /** The data before `grain`. Only the brick that serves the repository can tell. */
+  progressAt?(grain: number): Promise<DataProgress | undefined>;
 }

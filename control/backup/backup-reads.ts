@@ -5,7 +5,11 @@ import type { RepositoryAccess } from "../../brick/backup/store/repository-acces
 import type { BackupWorker } from "../../brick/backup/worker/backup-worker.ts";
 import type { ClusterState, VolumeRecord } from "../../brick/cluster/cluster-state.ts";
 import { repositoryById } from "../../brick/cluster/records/backups.ts";
-import type { BackupGrain, VolumeBackup } from "../../brick/cluster/snapshot-source.ts";
+import type {
+  BackupGrain,
+  DataProgress,
+  VolumeBackup,
+} from "../../brick/cluster/snapshot-source.ts";
 import { workerBrickOf } from "../../brick/cluster/worker-brick.ts";
 import type { Calls } from "../../brick/rpc/calls.ts";
 import { json, message, rawBytes } from "../../brick/rpc/message.ts";
@@ -60,6 +64,11 @@ export class BackupReads implements BackupSource {
   readonly #deps: BackupReadsDeps;
   /** An LRU cache of open backups by repository and name; the most recently read is last. */
   readonly #open = new Map<string, Promise<VolumeBackup>>();
+  /** By the volume's uuid: the offset that its restore has reported, and the data before that. */
+  readonly #counted = new Map<
+    string,
+    { passedBytes: number; progress?: DataProgress | undefined }
+  >();
 
   constructor(deps: BackupReadsDeps) {
     this.#deps = deps;
@@ -101,6 +110,32 @@ export class BackupReads implements BackupSource {
     };
   }
 
+  /** The progress in data of the restores that read from here. The state has only their offsets. */
+  get restores(): (DataProgress & { uuid: string })[] {
+    return [...this.#counted].flatMap(([uuid, { progress }]) =>
+      progress ? { uuid, ...progress } : [],
+    );
+  }
+
+  #count(found: VolumeBackup, { repository, backup }: ReadRequest): void {
+    const restoring = Object.values(this.#deps.state().volumes).filter(({ restore }) => restore);
+    for (const uuid of this.#counted.keys()) {
+      if (!restoring.some((volume) => volume.uuid === uuid)) this.#counted.delete(uuid);
+    }
+    for (const { uuid, restore } of restoring) {
+      if (restore?.repository !== repository || restore.backup !== backup) continue;
+      const { passedBytes = restore.doneBytes } = restore.damage ?? {};
+      if (this.#counted.get(uuid)?.passedBytes === passedBytes) continue;
+      const counted = { ...this.#counted.get(uuid), passedBytes };
+      this.#counted.set(uuid, counted);
+      // The reads report a failure of the repository.
+      found.progressAt?.(passedBytes / grainBytes).then(
+        (progress) => Object.assign(counted, { progress }),
+        () => this.#counted.delete(uuid),
+      );
+    }
+  }
+
   /** `decode` returns null if the answer is malformed. */
   async #ask<Value>(
     request: ReadRequest,
@@ -119,7 +154,8 @@ export class BackupReads implements BackupSource {
     return answer;
   }
 
-  async #answer({ repository, backup, firstGrain, count }: ReadRequest): Promise<Buffer[]> {
+  async #answer(request: ReadRequest): Promise<Buffer[]> {
+    const { repository, backup, firstGrain, count } = request;
     // A repository may be moved to a sound copy while its old place still answers.
     const { address, endpoint, sealed } = repositoryById(this.#deps.state(), repository) ?? {};
     const name = [address, endpoint, sealed, backup].join(" ");
@@ -131,6 +167,7 @@ export class BackupReads implements BackupSource {
     }
     try {
       const found = await opened;
+      this.#count(found, request);
       if (count === 0) return [encodeGrainNumber(await found.nextData(firstGrain))];
       // A backup of which nothing is left may be put back.
       if (found.sizeBytes === 0) this.#open.delete(name);

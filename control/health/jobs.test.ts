@@ -21,6 +21,17 @@ import {
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;
 
+test("a restore counts the data that its repository's brick reports, and no empty space", () => {
+  const volume = healthyInput().state.volumes.disk0!;
+  const source = { repository: "", digest: "", backup: "", branch: volume.branch };
+  const restore = { ...source, sizeBytes: 1024 * GiB, doneBytes: GiB, fault: "" };
+  const restoring = withState(healthyInput(), { volumes: { disk0: { ...volume, restore } } });
+  assert.equal(jobsOf(restoring)[0]!.totalBytes, undefined);
+  const restores = [{ uuid: volume.uuid, doneBytes: 16 * MiB, totalBytes: 32 * MiB }];
+  const [job] = jobsOf(withStats(restoring, 2, { restores }));
+  assert.deepEqual([job!.doneBytes, job!.totalBytes], [16 * MiB, 32 * MiB]);
+});
+
 test("a healthy cluster has no jobs", () => {
   assert.deepEqual(jobsOf(healthyInput()), []);
 });

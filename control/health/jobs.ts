@@ -16,7 +16,6 @@ import {
 } from "../../brick/cluster/placement/fair-share.ts";
 import { spaceInView } from "../../brick/cluster/placement/full-bricks.ts";
 import { isLasting } from "../../brick/cluster/placement/placement.ts";
-import { bytesIn, withoutRange } from "../../brick/cluster/records/loss-records.ts";
 import { sanitizeWhole } from "../../brick/logical-unit/sanitize.ts";
 import { type Progress, progressOf } from "../../brick/metrics/progress.ts";
 import { awaitsConversion } from "../../brick/volume/restore/volume-restore.ts";
@@ -165,7 +164,12 @@ function restores(facts: HealthInput): Job[] {
     if (restore === undefined) return [];
     const { sizeBytes, fault, damage, isLossAccepted = false } = restore;
     const { ranges = [], passedBytes = restore.doneBytes } = damage ?? {};
-    const doneBytes = passedBytes - bytesIn(withoutRange(ranges, [passedBytes, sizeBytes]));
+    // Only the brick that serves the repository knows where the data lie.
+    const { doneBytes = 0, totalBytes = 0 } =
+      [...facts.stats.values()]
+        .flatMap((stats) => stats.restores ?? [])
+        .filter(({ uuid }) => uuid === volume.uuid)
+        .sort((a, b) => b.doneBytes - a.doneBytes)[0] ?? {};
     const isRestRestored = passedBytes === sizeBytes;
     const pause = awaitsConversion(facts.state, volume) ? conversionWaitText : "";
     const waitsFor = fault || (isRestRestored && !isLossAccepted ? "its backup is damaged" : pause);
@@ -174,7 +178,7 @@ function restores(facts: HealthInput): Job[] {
     const bytesPerSecond = isMoving ? (doneBytes / Math.max(1, facts.wallMs - sinceMs)) * 1000 : 0;
     const job = running(
       { kind: "restore", volume: name, what: `restoring volume ${name} from its backup` },
-      progressOf(doneBytes, sizeBytes - doneBytes, bytesPerSecond),
+      progressOf(doneBytes, totalBytes - doneBytes, bytesPerSecond),
       waitsFor,
     );
     if (damage === undefined || isLossAccepted) return job;

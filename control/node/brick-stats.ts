@@ -194,6 +194,8 @@ const statsSchema = z.object({
       }),
     }),
   ),
+  /** The progress of the restores that read from this brick's repositories, by volume uuid. */
+  restores: z.array(z.object({ uuid: z.string(), doneBytes: count, totalBytes: count })).optional(),
   workers: z.array(workerReport).max(reportedWorkersMax),
   /** The mirrors that this brick serves. */
   mirrors: z.array(mirrorReport),
@@ -265,7 +267,7 @@ interface StatsSources {
   readonly gc: Pick<Gc, "dataBytes" | "guessedBranches" | "pastSpace">;
   readonly control: Control;
   readonly keys: KeyService;
-  readonly backups: Pick<Backups, "reports" | "troubles">;
+  readonly backups: Pick<Backups, "reports" | "troubles" | "reads">;
   readonly mirrors: { reports(): MirrorReport[] };
   readonly sites: { readonly network: { readonly receiveBufferBytes: number } };
   readonly loopDelay: { readonly isStarved: boolean };
@@ -337,6 +339,7 @@ export function brickStats(node: StatsSources): BrickStats {
     jobs: node.jobs.list(),
     storeTroubles: node.backups.troubles,
     backups: [...node.backups.reports],
+    restores: node.backups.reads.restores,
     workers: node.workers.reports(),
     mirrors: node.mirrors.reports(),
     siteBufferBytes: node.sites.network.receiveBufferBytes,

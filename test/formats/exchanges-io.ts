@@ -105,6 +105,7 @@ export async function backupReadReplies(): Promise<Buffer[]> {
     state: () => ({
       bricks: { 1: { status: "up", reachable: true } },
       repositories: { far: { id: "far", brick: 1 } },
+      volumes: {},
     }),
   } as never);
   const backup = await reads.open({ restore: { repository: "far", backup: "backup" } } as never);

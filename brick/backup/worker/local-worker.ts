@@ -366,7 +366,12 @@ export class LocalWorker implements BackupWorker {
       if (grains.includes("damaged")) await this.#with(access, async () => {});
       return grains;
     };
-    return { sizeBytes: opened.sizeBytes, read, nextData: (grain) => opened.nextData(grain) };
+    return {
+      sizeBytes: opened.sizeBytes,
+      read,
+      nextData: (grain) => opened.nextData(grain),
+      progressAt: (grain) => this.#using(access, () => opened.progressAt(grain)),
+    };
   }
 
   /** Keeps the backup from being deleted while a volume is restored from it. */

@@ -1,5 +1,5 @@
 import { type BirpcReturn, createBirpc } from "birpc";
-import type { BackupGrain, Stretch } from "../../cluster/snapshot-source.ts";
+import type { BackupGrain, DataProgress, Stretch } from "../../cluster/snapshot-source.ts";
 import { StoreError, type StoreFault } from "../store/backup-store.ts";
 import type { RepositoryAccess } from "../store/repository-access.ts";
 import type {
@@ -43,6 +43,11 @@ export interface WorkerCalls {
     count: number,
   ): Promise<BackupGrain[]>;
   nextData(access: RepositoryAccess, backup: string, grain: number): Promise<number>;
+  progressAt(
+    access: RepositoryAccess,
+    backup: string,
+    grain: number,
+  ): Promise<DataProgress | undefined>;
 }
 
 /** The RPC methods that the brick offers to the backup worker process. */

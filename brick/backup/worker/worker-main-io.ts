@@ -43,6 +43,8 @@ const brick = connect<BrickCalls, WorkerCalls>(process, {
   sizeOf: async (access, backup) => (await worker.open(access, backup)).sizeBytes,
   read: async (access, backup, ...range) => (await worker.open(access, backup)).read(...range),
   nextData: async (access, backup, grain) => (await worker.open(access, backup)).nextData(grain),
+  progressAt: async (access, backup, grain) =>
+    (await worker.open(access, backup)).progressAt?.(grain),
 });
 const sayAlive = (): void => void brick.alive.asEvent();
 setInterval(sayAlive, aliveEveryMs).unref();

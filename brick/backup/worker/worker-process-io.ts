@@ -117,6 +117,7 @@ export class WorkerProcess implements BackupWorker {
       read: (first, count) =>
         this.#call(access, (child) => child.read(access, backup, first, count)),
       nextData: (grain) => this.#call(access, (child) => child.nextData(access, backup, grain)),
+      progressAt: (grain) => this.#call(access, (child) => child.progressAt(access, backup, grain)),
     };
   }
 
