@@ -5,7 +5,7 @@ import type { Clock } from "../../brick/platform/platform.ts";
 
 /**
  * A repository's size is the sum of a listing of all its objects, which can take a minute and cost
- * money. So the serving brick keeps the last sum, and lists again only if somebody asks after a change.
+ * money. So the serving brick keeps the last sum, and lists again when asked after a change.
  */
 
 /** A caller waits this long for a new sum, and then gets the last one. */

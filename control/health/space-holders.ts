@@ -118,7 +118,7 @@ function heldBySnapshots(
     .map(({ name }) => name)
     .filter((name) => lastCopyPrefixes.some((prefix) => name.startsWith(prefix)));
   const usual =
-    "a trim frees nothing that a snapshot holds: `endisk snapshot list` shows what deleting each would free; what several share is freed with the last";
+    "a trim frees nothing that a snapshot holds: `endisk space` shows what they hold, and `endisk snapshot delete --to NAME --dry-run` what the oldest ones free";
   const caution = `${listText(lastCopies)} may have the only copy of data that a mirror has overwritten`;
   return {
     what: `snapshots hold data of ${texts.join(", ")}`,

@@ -94,7 +94,7 @@ export const repositoryUseMutants: readonly Mutant[] = [
     {
       name: "listings use up a repository's jobs",
       file: "control/backup/repository-work.ts",
-      text: 'work.name === "list" ? "" : workKeyOf(repository)',
+      text: 'work.name === "list" || work.name === "size" ? "" : workKeyOf(repository)',
       instead: "workKeyOf(repository)",
       scenario: "many listings, at once or in a row, are all answered and hold up no restore",
     },

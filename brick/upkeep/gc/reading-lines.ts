@@ -15,9 +15,9 @@ import { sectorsPerGrain } from "../../sizes.ts";
 
 /**
  * To say whose space a sector is, a count must know who reads it. A volume, its snapshots and its
- * recovery points on one branch form a *line*. The readers of a sector are consecutive in each line:
- * on the sector's own branch from its write to its overwrite, and on a clone's branch from the start
- * until the clone has covered it. So two generations describe them, however many they are.
+ * recovery points on one branch form a *line*. A sector's readers are consecutive in each line: on
+ * its own branch from its write to its overwrite, and on a clone's branch from the start until the
+ * clone has covered it. So two generations describe them, however many they are.
  */
 export interface Line {
   readonly uuid: string;

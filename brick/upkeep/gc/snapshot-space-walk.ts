@@ -7,7 +7,7 @@ import { type Count, type CountDeps, GrainWalk, Recount } from "./grain-walk.ts"
 import { type BranchLines, ReadingLines, seenUntil } from "./reading-lines.ts";
 import { SnapshotSpace } from "./snapshot-space.ts";
 
-/** The bytes of one copy. The fields are those of `SnapshotSpace`, and of the lines on the branch. */
+/** The bytes of one copy: `SnapshotSpace.bytes`, and what the lines on the branch hold alone. */
 interface BranchPast {
   bytes: number;
   recoveryPointBytes: number;

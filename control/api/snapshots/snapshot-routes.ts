@@ -6,6 +6,7 @@ import {
   journalEveryMs,
   journalWindowMs,
   keepRule,
+  snapshotIdsMax,
   snapshotVolumesMax,
 } from "../../state/snapshots/snapshot-schema.ts";
 import { clientId, projectName, snapshotName, volumeName } from "../../state/values.ts";
@@ -17,7 +18,6 @@ import { timeField } from "../read-time.ts";
 import { job, volume } from "../resources/cluster-resources.ts";
 import { about, listOf, time } from "../resources/fields.ts";
 import { journal, schedule, snapshot } from "../resources/snapshot-resources.ts";
-import { deleteSnapshots } from "../space/snapshot-deletion.ts";
 import { labelFilter, labelsField } from "../volumes/label-fields.ts";
 import {
   forceField,
@@ -30,6 +30,7 @@ import {
 import { cloneVolume, rollbackVolume } from "./point-in-time.ts";
 import { calendarIn, calendarInput, warnOfEndedCalendar } from "./schedule-fields.ts";
 import { graceField, nowField, selectorField, selectorIn } from "./selectors.ts";
+import { deleteSnapshots } from "./snapshot-deletion.ts";
 import {
   chosenSnapshot,
   digestsOf,
@@ -165,6 +166,21 @@ export const snapshotRoutes = {
     reply: snapshot,
     act: async (admin, { name, volume }) =>
       (await deleteSnapshots(admin, { names: [name], volume }))[0]!,
+  }),
+  "POST /v1/snapshots/delete": route({
+    summary: "Delete a list or a range of snapshots, all or none; a dry run says what that frees",
+    role: "operator",
+    forProjects: true,
+    commands: ["snapshot delete"],
+    input: z.object({
+      names: about(z.array(snapshotName).min(1).max(snapshotIdsMax).optional(), "names or ids"),
+      from: about(snapshotName.optional(), "or a range's first; absent: the oldest"),
+      to: about(snapshotName.optional(), "its last; absent: the newest"),
+      volume: about(volumeName.optional(), "needed if several volumes have snapshots of that name"),
+    }),
+    excludes: { from: "names", to: "names" },
+    reply: listOf(snapshot),
+    act: async (admin, input) => ({ items: await deleteSnapshots(admin, input) }),
   }),
   "POST /v1/snapshots/{name}/lock": route({
     summary: "Protect a snapshot from deletion until a given time; a lock is never shortened",

@@ -50,7 +50,7 @@ export async function freedBetween(admin: Admin, before: ClusterState, after: Cl
   return { bytes, text: `this frees ${least}${sizeText(bytes)} on the bricks${when}` };
 }
 
-/** Asks a second time if a shard has moved meanwhile, so that two bricks or none have counted it. */
+/** Asks again if a shard has moved meanwhile, so that two bricks or none have counted it. */
 async function askBricks(admin: Admin, deleted: string[]) {
   const { shards } = admin.state;
   const found = await askOnce(admin, deleted);

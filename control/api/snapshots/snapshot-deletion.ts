@@ -3,8 +3,8 @@ import { listText } from "../../state/counted-text.ts";
 import { snapshotIdsMax } from "../../state/snapshots/snapshot-schema.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
-import { namedSnapshot, snapshotsIn, snapshotViews, volumeNames } from "../snapshots/snapshots.ts";
 import { untilKeysAreGone } from "../volumes/volume-deletion.ts";
+import { namedSnapshot, snapshotsIn, snapshotViews, volumeNames } from "./snapshots.ts";
 
 /** Deletes a list or a range of snapshots as one change: all of them, or none. */
 
