@@ -53,6 +53,7 @@ import {
   unconfirmedRecoveryFile,
   work,
 } from "./repositories.ts";
+import { testRepository } from "./repository-test.ts";
 import { unrestoredBackupMs } from "./unrestored-claims.ts";
 
 /** The most damaged backups that a verify job lists. Its result must fit in the brick's report. */
@@ -114,13 +115,13 @@ export const repositoryRoutes = {
     act: (admin, { name, key }) => confirmRepository(admin, name, key),
   }),
   "POST /v1/repositories/{name}/test": route({
-    summary: "Test how the store of a repository behaves",
+    summary: "Test how the store of a repository behaves, from each brick that may serve it",
     role: "operator",
     commands: ["repository test"],
     input: named,
     reply: listOf(storeCheck),
     act: async (admin, { name }) => ({
-      items: await work(admin, await freshRepository(admin, name), { name: "test" }),
+      items: await testRepository(admin, await freshRepository(admin, name)),
     }),
   }),
   "POST /v1/repositories/{name}/forget": route({

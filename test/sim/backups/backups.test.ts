@@ -402,7 +402,7 @@ test("backups can be listed, locked and deleted; a wrong recovery key is rejecte
   const { items: checks } = await cluster.api("POST /v1/repositories/{name}/test", {
     name: "offsite",
   });
-  assert.equal(checks.length, 1);
+  assert.equal(checks.length, 3);
   await cluster.api("POST /v1/repositories/{name}/forget", { name: "offsite" });
   assert.deepEqual(cluster.state.snapshots, []);
   assert.match(

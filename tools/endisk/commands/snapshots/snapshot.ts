@@ -177,7 +177,7 @@ function snapshotsText(snapshots: readonly Snapshot[]): string {
   return gone.length === 0 ? listed : `${listed}\n\n${table(["destroyed volume", "uuid"], uuids)}`;
 }
 
-function schedulesText(schedules: readonly Schedule[]): string {
+export function schedulesText(schedules: readonly Schedule[]): string {
   if (schedules.length === 0) return "no schedules";
   const rows = schedules.map(({ keep, newestAt, ...selection }) => [
     selectionText(selection),

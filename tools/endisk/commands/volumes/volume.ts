@@ -86,10 +86,11 @@ export function addVolume(endisk: Command): void {
   withClusterOptions(volume.command("show <NAME>").description("Show one volume")).action(
     async (given: string, options: AdminOptions) => {
       const name = parseOption("NAME", given, volumeName);
+      const { detailsText } = await import("./volume-details.ts");
       await askAndPrint(options, "GET /v1/volumes/{name}", { name }, (shown) => {
         const parts = [
           volumesText([shown]),
-          `volume ${name} has the uuid ${shown.uuid}`,
+          `volume ${name} has the uuid ${shown.uuid} and the WWN ${shown.wwn}`,
           shown.condition === "ok" ? null : `volume ${name}: ${conditionTexts[shown.condition]}`,
           sourceText(shown),
           codingText(shown),
@@ -98,6 +99,7 @@ export function addVolume(endisk: Command): void {
           limitText(shown),
           labelsText(shown),
           accessText(shown),
+          ...detailsText(shown, Date.now()),
         ];
         return parts.filter((part) => part !== null).join("\n\n");
       });
