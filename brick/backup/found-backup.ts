@@ -24,6 +24,8 @@ export interface FoundBackup {
   backup: string;
   /** The id of the snapshot that was backed up. */
   snapshot: string;
+  /** How many volumes that snapshot had, if several. */
+  volumeCount?: number | undefined;
   /** The volume's uuid in its cluster. */
   uuid: string;
 }
@@ -56,6 +58,7 @@ function describe(
   locks: ReadonlyMap<string, number>,
 ): FoundBackup {
   const { project, labels, protection } = record?.volume ?? {};
+  const volumeCount = record?.snapshot.volumeCount ?? 1;
   return {
     backup: backupIdOf(name),
     digest: record?.digest ?? "",
@@ -65,6 +68,7 @@ function describe(
     ...(protection && { protection }),
     uuid: record?.volume.uuid ?? "",
     snapshot: record?.snapshot.id ?? "",
+    ...(volumeCount > 1 && { volumeCount }),
     sizeBytes: record?.sizeBytes ?? 0,
     ...(record?.addedBytes !== undefined && { addedBytes: record.addedBytes }),
     takenMs: record?.snapshot.takenMs ?? 0,

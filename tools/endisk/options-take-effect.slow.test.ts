@@ -230,6 +230,7 @@ const modes: Record<string, string[]> = {
   init: ["--data --listen --portal --api"],
   "csi node": ["--endpoint --node-name --state"],
   "mirror create": ["--volume --to"],
+  "snapshot schedule": ["", "--all --keep"],
   "notify add": ["", "--smtp --to"],
   "repository create": ["", "--credentials-file"],
   "backup-server open": ["--data --size --listen"],

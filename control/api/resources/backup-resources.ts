@@ -51,6 +51,7 @@ export const backup = z
     sizeBytes: bytes,
     addedBytes: about(bytes.optional(), "what it added to the repository, compressed"),
     takenAt: about(time, "when its snapshot was taken"),
+    volumeCount: about(z.int().optional(), "how many volumes that snapshot had, if several"),
     clusterId: about(z.string(), "the cluster that it came from"),
     lockedUntil: about(time.optional(), "it cannot be deleted before this time"),
     gone: about(
@@ -66,10 +67,10 @@ export type Backup = z.infer<typeof backup>;
 
 export function backupView(repository: string, found: FoundBackup): Backup {
   const { backup: id, digest, volume, sizeBytes, clusterId, takenMs, lockedUntilMs } = found;
-  const { addedBytes } = found;
+  const counts = { addedBytes: found.addedBytes, volumeCount: found.volumeCount };
   const times = { takenAt: timeOf(takenMs), lockedUntil: knownTime(lockedUntilMs) };
   const owner = { volume, volumeUuid: found.uuid, project: found.project, labels: found.labels };
-  return { repository, id, digest, ...owner, sizeBytes, addedBytes, clusterId, ...times };
+  return { repository, id, digest, ...owner, sizeBytes, ...counts, clusterId, ...times };
 }
 
 export const backupSchedule = z

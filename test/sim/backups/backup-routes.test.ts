@@ -60,7 +60,9 @@ test("a backup schedule is daily by default, and a request without retention rem
   await order("POST /v1/repositories", usb);
   const what = { volumes: ["disk0"], repository: "usb" };
   const set = async (rule: object) =>
-    (await order("POST /v1/backup-schedules", { ...what, ...rule })).items;
+    (await order("POST /v1/backup-schedules", { ...what, ...rule })).items.map(
+      ({ nextRunAt: _, ...rest }) => rest,
+    );
   const keep = { daily: 7 };
   assert.deepEqual(await set({ keep }), [{ ...what, keep, everySeconds: 86_400 }]);
   assert.deepEqual(await set({ keep, everySeconds: 300 }), [{ ...what, keep, everySeconds: 300 }]);

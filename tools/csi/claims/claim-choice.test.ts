@@ -23,10 +23,12 @@ test("a restored volume is a rival of its original, although it has the same nam
 test("claims whose last run was interrupted are not restored to different moments unasked", () => {
   const check = (...all: ReturnType<typeof backup>[]) =>
     refuseMixedMoments(newestOfClaims(all), all);
-  const whole = [7, 8].flatMap((day) => [backup("db", "a", day), backup("wal", "b", day)]);
+  const ofTwo = (claim: string, day: number) => ({ ...backup(claim, claim, day), volumeCount: 2 });
+  const whole = [7, 8].flatMap((day) => [ofTwo("db", day), ofTwo("wal", day)]);
   check(...whole);
-  check(backup("db", "a", 9), backup("wal", "b", 8));
-  assert.throws(() => check(...whole, backup("db", "a", 9)), /--at 2026-01-08T00:00:00.000Z/);
+  check(...whole, backup("db", "db", 9));
+  check(ofTwo("db", 9), ofTwo("wal", 8));
+  assert.throws(() => check(...whole, ofTwo("db", 9)), /--at 2026-01-08T00:00:00.000Z/);
 });
 
 test("a claim whose backups ended long before the others' needs a decision", () => {

@@ -63,10 +63,20 @@ export function refuseStale(newestFirst: readonly Candidate[]): void {
   );
 }
 
-/** A run backs its volumes up in turn, so a disaster can leave some with a newer backup. */
-export function refuseMixedMoments(chosen: readonly Candidate[], all: readonly Candidate[]): void {
-  if (new Set(chosen.map(({ at }) => at)).size <= 1) return;
-  const common = [...Map.groupBy(all, ({ at }) => at)]
+/**
+ * A run backs its volumes up in turn, so a disaster can leave only some with its backup. `all` are
+ * the backups in the repository.
+ */
+export function refuseMixedMoments(
+  chosen: readonly (Candidate & Pick<Backup, "volumeCount">)[],
+  all: readonly Candidate[],
+): void {
+  const moments = Map.groupBy(all, ({ at }) => at);
+  const isInterrupted = chosen.some(
+    ({ at, volumeCount = 1 }) => moments.get(at)!.length < volumeCount,
+  );
+  if (!isInterrupted || new Set(chosen.map(({ at }) => at)).size === 1) return;
+  const common = [...moments]
     .filter(([, some]) => chosen.every(({ uuid }) => some.some((it) => it.uuid === uuid)))
     .map(([at]) => at)
     .sort()
@@ -74,7 +84,7 @@ export function refuseMixedMoments(chosen: readonly Candidate[], all: readonly C
   if (common === undefined) return;
   refuseAny(
     chosen,
-    `the newest backups are of different moments; give --at ${common} for the last one that all claims share, or --at now for these`,
+    `the last backup run is incomplete, so these backups are of different moments; give --at ${common} for the last one that all share, or --at now for these`,
   );
 }
 

@@ -115,20 +115,20 @@ async function restore(request: Request): Promise<Volume[]> {
     if (!options.force) throw new CommandError(exitCode.conflict, `${what}: ${how}`);
     sayNote(what);
   }
-  const backups = all
-    .map((backup) => ({
-      ...backup,
-      name: backup.volume,
-      uuid: backup.volumeUuid,
-      at: backup.takenAt,
-    }))
+  const candidates = all.map((backup) => ({
+    ...backup,
+    name: backup.volume,
+    uuid: backup.volumeUuid,
+    at: backup.takenAt,
+  }));
+  const backups = candidates
     .filter((it) => request.isMeant(it) && request.isInTime(it))
     .filter((it) => it.clusterId === (clusterId ?? it.clusterId));
   const { live, freeName } = await presentVolumes(request);
   const liveUuids = live.map(({ uuid }) => uuid);
   const chosen = choose(request, ofOneCluster(backups, liveUuids), "backup");
   if (options.since === undefined && request.names.length === 0) refuseStale(chosen);
-  if (options.at === undefined) refuseMixedMoments(chosen, backups);
+  if (options.at === undefined) refuseMixedMoments(chosen, candidates);
   const madeFrom = (id: string) => live.find(({ labels }) => labels![claimKeys.backup] === id);
   const unrestored = chosen.filter(({ id }) => !madeFrom(id));
   refuseOccupied(live, unrestored);

@@ -25,8 +25,8 @@ export function CalendarFields({ timing, otherwise, onChange }: CalendarFieldsPr
       <input id=${id + key} name=${key} class="field" autocomplete="off" spellcheck=${false} value=${value}
         list=${`${id}${key}-choices`} aria-describedby=${id} required=${otherwise === undefined}
         onInput=${(event: Event) => onChange({ calendar, timeZone, [key]: typed(event) })} />
-      <datalist id=${`${id}${key}-choices`}>${choices.map((choice) => html`<option value=${choice} />`)}</datalist></div>`;
+      <datalist id=${`${id}${key}-choices`}>${choices.map((choice) => html`<option value=${choice} />`)}</datalist>
+      ${key === "calendar" && html`<p class="hint" id=${id}>Days and times, such as “daily at 02:00” or “Mon-Fri at 08:00, 18:00”. ${otherwise}</p>`}</div>`;
   return html`${field("Run at", "calendar", calendar, suggestions)}
-    <p class="hint" id=${id}>Days and times, such as “daily at 02:00” or “Mon-Fri at 08:00, 18:00”. ${otherwise}</p>
     ${calendar !== "" && field("Time zone", "timeZone", timeZone, ["UTC", ...Intl.supportedValuesOf("timeZone")])}`;
 }
