@@ -15,6 +15,7 @@ export const formatVersions = {
   "index.json": 1,
   "peers.json": 1,
   "sightings.json": 1,
+  "history record": 1,
   "build.json": 1,
   "disks.json": 1,
   "server.json": 1,

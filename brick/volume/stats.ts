@@ -85,8 +85,17 @@ export class VolumeStats {
 
 /** Observers of volume I/O. They must be cheap and must not throw. */
 export interface VolumeHooks {
-  /** Called when a command completes, with its latency. `doneBytes` is 0 if it failed. */
-  answered(kind: CommandKind, elapsedMs: number, volume: string, doneBytes: number): void;
+  /**
+   * Called when a command completes, with its latency. `doneBytes` is 0 if it failed. `port` is
+   * the initiator port, or empty if no host sent the command.
+   */
+  answered(
+    kind: CommandKind,
+    elapsedMs: number,
+    volume: string,
+    doneBytes: number,
+    port: string,
+  ): void;
   /** A read has failed because no brick has this chunk. */
   chunkLost?(key: Buffer): void;
 }

@@ -6,6 +6,7 @@ export const sharedModules = [
   "../../api/client/api-call.ts",
   "../../api/hosts/multipath-config.ts",
   "../../api/resources/space-text.ts",
+  "../../history/steps.ts",
   "../../input/read-number.ts",
   "../../input/read-size.ts",
   "../../state/limits/default-share.ts",

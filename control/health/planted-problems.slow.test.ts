@@ -136,7 +136,17 @@ for (const [code, [plant, expected]] of Object.entries(plantedProblems)) {
 
 test("each resource that a GET answers with carries its problems, unless none can concern it", () => {
   const unconcerned = [
-    ...["Status", "Overview", "Live", "History", "Event", "Job", "Protection", "MissingBackup"],
+    ...[
+      "Status",
+      "Overview",
+      "Live",
+      "History",
+      "Top",
+      "Event",
+      "Job",
+      "Protection",
+      "MissingBackup",
+    ],
     ...["Host", "Session", "User", "ApiToken", "Credential", "AuditEntry", "SnapshotChanges"],
   ];
   const answered = Object.entries(routes)

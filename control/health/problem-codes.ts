@@ -75,6 +75,7 @@ export const problemTable = {
     "warning",
     "Live data take 80 % of the space, or would not fit without the largest failure domain.",
   ],
+  space_running_out: ["warning", "At its recent growth, the cluster is full within 30 days."],
   space_exhausted: ["critical", "Too few bricks have space, so new data are refused or wait."],
   writes_throttled: ["info", "Hosts overwrite faster than garbage is collected."],
   volume_nearly_full: ["info", "90 % of a volume's size is written."],

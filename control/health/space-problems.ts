@@ -9,22 +9,20 @@ import { isOutOfSpace, paceOf } from "../../brick/cluster/space/brick-space.ts";
 import { verdict } from "../../brick/cluster/space/verdict.ts";
 import { sizeText } from "../../brick/metrics/size-text.ts";
 import { isShortage, shortages } from "../../brick/platform/shortages.ts";
-import {
-  copiesWritable,
-  isMappedKnown,
-  mappedBytes,
-  writableBytesBy,
-} from "../node/brick-stats.ts";
+import { isMappedKnown, mappedBytes, usableFreeBytes } from "../node/brick-stats.ts";
 import { spaceThresholds } from "../state/bricks/brick-commands.ts";
-import { usualCopies } from "../state/bricks/free-space.ts";
-import { bricksText, listText } from "../state/counted-text.ts";
+import { bricksText, counted, listText } from "../state/counted-text.ts";
 import { shortageAfterLoss } from "./bricks/loss-space.ts";
 import { ofVolumes } from "./concerns.ts";
 import { type Finding, type HealthInput, notedAt } from "./health-input.ts";
+import { spaceForecast } from "./space-forecast.ts";
 import { type SpaceHolders, spaceHolders } from "./space-holders.ts";
 
 /** A volume is reported as nearly full once this percentage of its size is written. */
 const volumePercentMax = 90;
+
+/** A month is enough time to buy a disk, and to add it. */
+const warningDays = 30;
 
 const waitTexts = {
   garbage: "garbage collection",
@@ -38,7 +36,10 @@ export function spaceProblems(facts: HealthInput): Finding[] {
   const mapped = mappedBytes(facts.stats);
   const holders = spaceHolders(facts, mapped);
   return [
-    ...(stoppedWrites(facts, holders) ?? lowSpace(facts, holders) ?? lowAfterLoss(facts, holders)),
+    ...(stoppedWrites(facts, holders) ?? [
+      ...runningOut(facts, holders),
+      ...(lowSpace(facts, holders) ?? lowAfterLoss(facts, holders)),
+    ]),
     ...Object.values(facts.state.bricks).flatMap((brick) => fullBrick(facts, brick, holders)),
     ...reducedCapacities(facts),
     ...throttledWrites(facts),
@@ -103,12 +104,28 @@ function stoppedWrites(facts: HealthInput, holders: SpaceHolders): Finding[] | n
   ];
 }
 
+/** It is no effect of `space_low`, since receivers who know of that must hear of this too. */
+function runningOut(facts: HealthInput, holders: SpaceHolders): Finding[] {
+  const forecast = spaceForecast(facts);
+  if (forecast === undefined || forecast.fullInDays > warningDays) return [];
+  const { fullInDays, growthBytesPerDay } = forecast;
+  return [
+    {
+      code: "space_running_out",
+      concerns: {},
+      subject: "cluster",
+      what: `the cluster will be full in about ${counted(fullInDays, "day")}: its used space grows by ${sizeText(growthBytesPerDay)} a day`,
+      sinceMs: 0,
+      doing: "writes go on until then",
+      advice: holders.advice,
+    },
+  ];
+}
+
 function lowSpace({ state, stats }: HealthInput, holders: SpaceHolders): Finding[] | null {
   const all = [...stats.values()];
   const used = all.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
-  const copies = copiesWritable(state, stats, usualCopies(Object.values(state.volumes)));
-  // A brick's free space is usable only if other bricks have space for the data's other copies.
-  const free = copies * writableBytesBy(state, stats, copies);
+  const free = usableFreeBytes(state, stats);
   if (used + free === 0) return null;
   const percent = Math.floor((used / (used + free)) * 100);
   const [low] = spaceThresholds;

@@ -3,7 +3,7 @@ import type { Calls } from "../../brick/rpc/calls.ts";
 import { messageBodyBytesMax } from "../../brick/rpc/frame.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import { type BrickNumber, KiB } from "../../brick/sizes.ts";
-import { slotCount, type TrafficMeter } from "./traffic.ts";
+import type { TrafficMeter } from "../history/traffic-meter.ts";
 
 /** The calls that fetch a brick's hosts and I/O, for the dashboard and for moving volumes. */
 
@@ -39,31 +39,12 @@ const activitySchema = z.object({
 });
 export type BrickActivity = z.infer<typeof activitySchema>;
 
-const slots = z.array(amount).length(slotCount);
-const historySchema = z.object({
-  slot: z.int(),
-  readBytes: slots,
-  writeBytes: slots,
-  commands: slots,
-  busyMs: slots,
-});
-export type BrickHistory = z.infer<typeof historySchema>;
-
 /** Asks for a brick's current traffic and hosts. */
 export const brickActivityMessage = message({
   type: 7,
   level: 1,
   request: json(z.object({})),
   reply: json(activitySchema),
-  timeoutMs,
-});
-
-/** Asks for a brick's recent traffic. */
-export const trafficHistoryMessage = message({
-  type: 8,
-  level: 1,
-  request: json(z.object({ volume: z.string().max(32).nullable() })),
-  reply: json(historySchema),
   timeoutMs,
 });
 
@@ -86,7 +67,6 @@ export function serveActivity(calls: Calls, { meter, hosts }: ActivitySources): 
     const traffic = cutToFit([...meter.now()]);
     reply({ traffic, hosts: listed, isPartial: listed.length < using.length });
   });
-  calls.handle(trafficHistoryMessage, ({ volume }, reply) => reply(meter.history(volume)));
 }
 
 function cutToFit<Entry>(list: readonly Entry[]): Entry[] {
@@ -100,13 +80,4 @@ function cutToFit<Entry>(list: readonly Entry[]): Entry[] {
 /** Resolves to null if the brick does not answer. */
 export function askActivity(calls: Calls, brick: BrickNumber): Promise<BrickActivity | null> {
   return calls.request(brick, brickActivityMessage, {});
-}
-
-/** Fetches a brick's traffic history for one volume uuid, or all if null. Null if no reply. */
-export function askHistory(
-  calls: Calls,
-  brick: BrickNumber,
-  volume: string | null,
-): Promise<BrickHistory | null> {
-  return calls.request(brick, trafficHistoryMessage, { volume });
 }

@@ -44,11 +44,12 @@ import { MapWalk } from "../../brick/upkeep/walk/map-walk.ts";
 import type { VolumeOptions } from "../../brick/volume/options.ts";
 import { Volumes } from "../../brick/volume/portal/volumes.ts";
 import type { BackupSource } from "../../brick/volume/restore/volume-restore.ts";
-import { noHooks, type VolumeHooks } from "../../brick/volume/stats.ts";
+import type { CommandKind } from "../../brick/volume/stats.ts";
 import { AuditLog } from "../audit/audit-log.ts";
 import { Backups } from "../backup/backups.ts";
 import { Control } from "../control.ts";
 import type { Bootstrap } from "../control-options.ts";
+import { BrickHistory } from "../history/brick-history.ts";
 import { reportDiskFailure, serveDiskFailures } from "../membership/disk-failure.ts";
 import { refuseIfExpelled } from "../membership/expulsion.ts";
 import { LineageGuard } from "../membership/lineage-guard.ts";
@@ -73,7 +74,6 @@ import { PortWatch } from "./port-watch.ts";
 import { ProjectMeter } from "./project-meter.ts";
 import { SecretRotation } from "./secret-rotation.ts";
 import { StartedJobs } from "./started-jobs.ts";
-import { TrafficMeter } from "./traffic.ts";
 import { VolumeMover } from "./volume-mover.ts";
 import { describeUse, serveVolumeUsers } from "./volume-users.ts";
 
@@ -130,9 +130,8 @@ export interface NodeOptions {
   /** Set if a package runs the brick, so that `endisk upgrade` can restart it. */
   readonly installation?: Installation | undefined;
   readonly rewriteOptions?: Partial<RewriteOptions>;
-  readonly hooks?: VolumeHooks;
-  /** The traffic that `hooks` has measured, for the dashboard. */
-  readonly meter?: TrafficMeter;
+  /** Gets the latency of each command that a gateway of this brick has run. */
+  readonly onAnswered?: (kind: CommandKind, elapsedMs: number) => void;
   readonly applyEntry?: typeof applyEntry;
   /** Overrides where restores read their backups; the default is through `backupWorker`. */
   readonly backups?: BackupSource;
@@ -290,7 +289,7 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
   started.services.rotation.hasShownKey = () => node.keyFiles?.hasShownRecoveryKey === true;
   serveStats(node);
   serveSpace(node);
-  serveActivity(calls, { meter: options.meter ?? new TrafficMeter(), hosts: () => node.hosts() });
+  serveActivity(calls, { meter: node.history.meter, hosts: () => node.hosts() });
   serveForceQuorum(node);
   serveDiskFailures(calls, (command) => node.control.submit(command));
   if (node.installation) serveRestart(calls, platform.clock, node.installation);
@@ -393,6 +392,11 @@ function startServices(
   const network = options.siteNetwork;
   const sites = new Sites({ ...deps, clock: platform.clock, network, control, secrets, random });
   sites.onState(state());
+  const history = new BrickHistory({
+    ...deps,
+    dateMs: () => control.dateMs(),
+    usedBytes: () => store.space().usedBytes,
+  });
   const lossCheck = new LossCheck(deps);
   const suspect = (key: Buffer) => lossCheck.suspect(key);
   const { chunkCacheBytes, readAheadBytes, mapCacheGrainsMax, mapCacheCellsMax } = memory.parts;
@@ -420,7 +424,13 @@ function startServices(
       ),
     mirrorGateOf: (uuid) => mirrors?.gateOf(uuid) ?? null,
     options: { ...caches, ...options.volumeOptions },
-    hooks: { ...(options.hooks ?? noHooks), chunkLost: suspect },
+    hooks: {
+      answered: (kind, elapsedMs, volume, doneBytes, port) => {
+        options.onAnswered?.(kind, elapsedMs);
+        history.meter.answered(kind, elapsedMs, volume, doneBytes, port);
+      },
+      chunkLost: suspect,
+    },
     backups: options.backups ?? {
       open: (volume) => backups?.reads.open(volume) ?? Promise.reject(new Error("starting")),
     },
@@ -484,6 +494,7 @@ function startServices(
   // and healing are not among them, because they close after the control plane.
   const services = {
     diskProbe: new DiskProbe(platform, workers, () => store.counters.logBytesWritten),
+    history,
     keys,
     sites,
     volumes,

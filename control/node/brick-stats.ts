@@ -25,6 +25,8 @@ import type { Coder } from "../../brick/upkeep/rewrite/coder.ts";
 import { workerReport } from "../api/resources/cluster-resources.ts";
 import type { Backups } from "../backup/backups.ts";
 import type { Control } from "../control.ts";
+import { type SpaceHistory, usedByDay } from "../history/space-history.ts";
+import { usualCopies } from "../state/bricks/free-space.ts";
 import { type DiskReport, diskReports } from "./disk-report.ts";
 import { type Installation, installedBuild } from "./installed-build.ts";
 import { projectBytes } from "./project-space.ts";
@@ -56,6 +58,8 @@ const statsSchema = z.object({
   /** By how much the capacity is below the given one, as the file system has no space for it. */
   lackingBytes: count,
   usedBytes: count,
+  /** Absent from 1.0.0-rc.1. */
+  usedByDay: usedByDay.optional(),
   freeBytes: count,
   reserveBytes: z.number(),
   overheadBytes: count,
@@ -251,6 +255,7 @@ export interface KeyFiles {
 
 interface StatsSources {
   readonly jobs: StartedJobs;
+  readonly history: { readonly space: Pick<SpaceHistory, "days"> };
   readonly number: BrickNumber;
   readonly platform: Platform;
   readonly workers: Workers;
@@ -292,6 +297,7 @@ export function brickStats(node: StatsSources): BrickStats {
   const { oldest, newest } = node.levels;
   return {
     ...space,
+    usedByDay: node.history.space.days,
     lackingBytes: node.store.gauge.capacity.offeredBytes - space.capacityBytes,
     dedupHits: dedupHits + inlineDedupHits,
     dedupBytes: dedupBytes + inlineDedupBytes,
@@ -457,6 +463,15 @@ export function writableBytesBy(
   copies: number,
 ): number {
   return writableBytesOn(state, freeBytesByBrick(state, stats), copies);
+}
+
+/** The free space that new data can use: each copy needs a brick that has space for it. */
+export function usableFreeBytes(
+  state: ClusterState,
+  stats: ReadonlyMap<number, BrickStats>,
+): number {
+  const copies = copiesWritable(state, stats, usualCopies(Object.values(state.volumes)));
+  return copies * writableBytesBy(state, stats, copies);
 }
 
 /** Sums the mapped bytes over all bricks, by branch (one line of a volume's history). */

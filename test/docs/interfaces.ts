@@ -21,6 +21,7 @@ export async function scrapedMetrics() {
     ],
     status: async () => ({
       problems: [{ code: "brick_down", severity: "warning" }],
+      forecast: { growthBytesPerDay: 1, fullInDays: 1 },
       volumes: [{ name: "disk0", sizeBytes: 1, usedBytes: 1 }],
     }),
     traffic: () => [{ name: "disk0", readBytes: 1, writeBytes: 1, reads: 1, writes: 1, busyMs: 1 }],

@@ -47,6 +47,7 @@ import {
 import { auditOfferMessage, auditPutMessage } from "../../control/audit/audit-copies.ts";
 import { backupReadMessage } from "../../control/backup/backup-reads.ts";
 import { backupWorkMessage } from "../../control/backup/work-messages.ts";
+import { trafficHistoryMessage } from "../../control/history/history-messages.ts";
 import { diskFailureMessage } from "../../control/membership/disk-failure.ts";
 import { expelledMessage } from "../../control/membership/expulsion.ts";
 import { keepaliveMessage } from "../../control/membership/keepalive.ts";
@@ -56,7 +57,7 @@ import {
 } from "../../control/membership/recovery-messages.ts";
 import { lineageMessage } from "../../control/membership/sighting.ts";
 import { proposeMessage } from "../../control/membership/submitter.ts";
-import { brickActivityMessage, trafficHistoryMessage } from "../../control/node/activity.ts";
+import { brickActivityMessage } from "../../control/node/activity.ts";
 import { brickSpaceMessage } from "../../control/node/brick-space.ts";
 import { brickStatsMessage } from "../../control/node/brick-stats.ts";
 import { forceQuorumMessage } from "../../control/node/force-quorum.ts";

@@ -19,6 +19,8 @@ import { joiningAt } from "../../control/api/bricks/joining.ts";
 import { postToBrick } from "../../control/api/client/join-client-io.ts";
 import { attachingAt } from "../../control/api/hosts/attaching.ts";
 import { StubNode } from "../../control/api/testing/stub-node.ts";
+import { decodeRecord, encodeRecord } from "../../control/history/history-file.ts";
+import { stepRecord } from "../../control/history/traffic-history.ts";
 import { addressesFile, readPeers } from "../../control/membership/peer-files.ts";
 import { decodeVersioned, greeting } from "../../control/mirror/greeting.ts";
 import { askOnce, siteGreetingMessage } from "../../control/site/site-messages.ts";
@@ -103,6 +105,7 @@ const readers: Record<FormatName, () => unknown> = {
   },
   "peers.json": () => fromPeerFile("peers.json"),
   "sightings.json": () => fromPeerFile("sightings.json"),
+  "history record": () => decodeRecord(encodeRecord({ version }), stepRecord, "history/space"),
   "build.json": () => fromFile("build.json", readInstalledBuild),
   "disks.json": () => parseHealthFile(String(future)),
   "server.json": () => {

@@ -18,6 +18,7 @@ import { forkMutants } from "./fork-mutants.ts";
 import { formatMutants } from "./format-mutants.ts";
 import { grantMutants } from "./grant-mutants.ts";
 import { handoverMutants } from "./handover-mutants.ts";
+import { historyMutants } from "./history-mutants.ts";
 import { hostileStoreMutants } from "./hostile-store-mutants.ts";
 import { keptSnapshotMutants } from "./kept-snapshot-mutants.ts";
 import { limitMutants } from "./limit-mutants.ts";
@@ -96,6 +97,7 @@ export const mutants: readonly Mutant[] = [
   ...codeRuleMutants,
   ...codeUpkeepMutants,
   ...limitMutants,
+  ...historyMutants,
   ...passedCopyMutants,
   ...pinMutants,
   ...portMutants,

@@ -402,6 +402,8 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
   // These need two sites, so mirror-commands.test.ts compares them.
   const withSites = ["GET /v1/sites", "GET /v1/mirrors", "GET /v1/mirrors/{name}"];
   // Commands ask for the date to resolve --at, and none prints it.
+  // top.test.ts checks `top`, whose reply is never the same twice.
+  listings.push(["top", "GET /v1/top"]);
   const compared = [...listings.map(([, route]) => route), ...withSites, "GET /v1/date"];
   assert.deepEqual(compared.sort(), withCommand.sort());
 });

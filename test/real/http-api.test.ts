@@ -83,6 +83,7 @@ const calls: readonly (readonly [
   ["GET /v1/status", {}],
   ["GET /v1/overview", {}],
   ["GET /v1/history", {}],
+  ["GET /v1/top", {}],
   ["GET /v1/events", { limit: 5, internal: "true" }],
   ["POST /v1/rebalance", { mode: "on" }],
   ["POST /v1/settings", { backgroundPercent: 20 }],

@@ -102,6 +102,7 @@ const host = "iqn.2026-11.example:host";
  */
 const script = `
 status
+top --since 1h
 events
 audit
 report @report.tar.gz

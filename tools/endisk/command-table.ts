@@ -60,6 +60,10 @@ const table: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
       "Show what holds the used space, the largest volume first",
       async () => (await import("./commands/space.ts")).addSpace,
     ],
+    top: [
+      "Show IOPS, throughput and latency by volume, host and brick, now or in the past",
+      async () => (await import("./commands/top.ts")).addTop,
+    ],
     events: [
       "Show what has happened in the cluster, oldest first",
       async () => (await import("./commands/events.ts")).addEvents,

@@ -75,7 +75,8 @@ export class CommandsInFlight implements ThrottleObserver {
     const wasSeenSlow = this.#sweptMs - startMs >= slowCommandMs;
     if (elapsedMs >= slowCommandMs + sweepEveryMs && !wasSeenSlow) this.#examine(operation);
     const doneBytes = fault === null ? lengthBytes : 0;
-    this.#deps.context.hooks.answered(kind, elapsedMs, attached.record.uuid, doneBytes);
+    const port = operation.task?.nexus?.initiatorPort ?? "";
+    this.#deps.context.hooks.answered(kind, elapsedMs, attached.record.uuid, doneBytes, port);
   }
 
   /** Fails the commands that `isEnded` selects. */

@@ -14,6 +14,7 @@ import { ProblemIndex } from "../../health/problem-index.ts";
 import { findingsOf, problemsIn } from "../../health/problems.ts";
 import { hasLeft } from "../../health/quorum.ts";
 import { isDataSafe } from "../../health/safety.ts";
+import { spaceForecast } from "../../health/space-forecast.ts";
 import { absenceTimingOf } from "../../membership/absence.ts";
 import { type BrickStats, writableBytesBy } from "../../node/brick-stats.ts";
 import { failuresMaxOf } from "../../planning/voters.ts";
@@ -218,6 +219,7 @@ function spaceOf(reports: Reports): Status["space"] {
     ...(classes.length > 1 && { classes }),
     writableBytes: writableBytesBy(state, stats, copies),
     copies,
+    forecast: spaceForecast({ state, stats }),
     reclaimableBytes: total((brick) => brick.reclaimableBytes),
     hiddenBytes: total((brick) => brick.hiddenBytes),
     writtenBytes: total((brick) => brick.mapped.reduce((sum, [, bytes]) => sum + bytes, 0)),

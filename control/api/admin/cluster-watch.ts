@@ -4,25 +4,14 @@ import { problemSeverity } from "../../health/problem-codes.ts";
 import { ProblemIndex } from "../../health/problem-index.ts";
 import { findingsOf } from "../../health/problems.ts";
 import { noQuorumText } from "../../health/quorum.ts";
-import {
-  askActivity,
-  askHistory,
-  type BrickActivity,
-  type BrickHistory,
-} from "../../node/activity.ts";
+import { addTo, type Sums, tickMs } from "../../history/traffic-meter.ts";
+import { askActivity, type BrickActivity } from "../../node/activity.ts";
 import type { BrickNode } from "../../node/brick-node.ts";
 import { askAllStats } from "../../node/brick-stats.ts";
-import { addedSums, type Sums, slotCount, slotMs, tickMs } from "../../node/traffic.ts";
-import {
-  type History,
-  type Live,
-  overview,
-  type Problem,
-  type Traffic,
-  type Volume,
-} from "../resources/cluster-resources.ts";
+import { type Live, overview, type Problem, type Volume } from "../resources/cluster-resources.ts";
 import { timeOf } from "../resources/fields.ts";
 import { clusterStatus, healthInput, projectOverview } from "./cluster-status.ts";
+import { trafficOf } from "./traffic-views.ts";
 import type { Activity, AllStats } from "./views.ts";
 
 /** How long the bricks' answers are reused, however many dashboards are open. */
@@ -100,13 +89,6 @@ export class ClusterWatch {
     };
   }
 
-  /** The last 15 minutes of a volume's traffic, or that of all volumes if `uuid` is null. */
-  async history(uuid: string | null): Promise<History> {
-    const { calls } = this.#node;
-    const answers = await Promise.all(this.#reachable().map((at) => askHistory(calls, at, uuid)));
-    return historyOf(answers.filter((answer) => answer !== null));
-  }
-
   #reachable(): number[] {
     const bricks = Object.values(this.#node.control.state().bricks);
     return bricks.filter(isReachable).map(({ number }) => number);
@@ -145,10 +127,7 @@ function activityOf(answers: readonly (readonly [number, BrickActivity | null])[
   const sums = new Map<string, Sums>();
   const connected = new Map<string, Volume["connected"]>();
   for (const [brick, answer] of answers) {
-    for (const [volume, more] of answer?.traffic ?? []) {
-      const known = sums.get(volume);
-      sums.set(volume, known === undefined ? more : addedSums(known, more));
-    }
+    for (const [volume, more] of answer?.traffic ?? []) addTo(sums, volume, more);
     for (const { name: host, alias, volumes } of answer?.hosts ?? []) {
       for (const volume of volumes) {
         const hosts = connected.get(volume) ?? [];
@@ -157,45 +136,6 @@ function activityOf(answers: readonly (readonly [number, BrickActivity | null])[
       }
     }
   }
-  const traffic = new Map([...sums].map(([volume, sum]) => [volume, trafficOf(sum)]));
+  const traffic = new Map([...sums].map(([volume, sum]) => [volume, trafficOf(sum, tickMs)]));
   return { traffic, connected };
-}
-
-function trafficOf({ readBytes, writeBytes, reads, writes, busyMs }: Sums): Traffic {
-  const perSecond = (sum: number) => Math.round(sum / (tickMs / 1000));
-  return {
-    readBytesPerSecond: perSecond(readBytes),
-    writeBytesPerSecond: perSecond(writeBytes),
-    readsPerSecond: perSecond(reads),
-    writesPerSecond: perSecond(writes),
-    ...(reads + writes > 0 && { responseMs: meanMs(busyMs, reads + writes) }),
-  };
-}
-
-/** Sums the bricks' traffic histories, one sampling interval at a time. */
-export function historyOf(answers: readonly BrickHistory[]): History {
-  const newest = Math.max(0, ...answers.map(({ slot }) => slot));
-  const sum = (pick: (answer: BrickHistory) => readonly number[]) =>
-    Array.from({ length: slotCount }, (_, at) =>
-      answers.reduce((total, answer) => {
-        // Align the samples by time, since the bricks' clocks may be an interval apart.
-        const there = at + newest - answer.slot;
-        return total + (pick(answer)[there] ?? 0);
-      }, 0),
-    );
-  const commands = sum((answer) => answer.commands);
-  const perSecond = (bytes: number) => Math.round(bytes / (slotMs / 1000));
-  return {
-    until: timeOf((newest + 1) * slotMs),
-    everySeconds: slotMs / 1000,
-    readBytesPerSecond: sum((answer) => answer.readBytes).map(perSecond),
-    writeBytesPerSecond: sum((answer) => answer.writeBytes).map(perSecond),
-    responseMs: sum((answer) => answer.busyMs).map((busyMs, at) =>
-      commands[at] === 0 ? 0 : meanMs(busyMs, commands[at]!),
-    ),
-  };
-}
-
-function meanMs(busyMs: number, commands: number): number {
-  return Math.round((busyMs / commands) * 100) / 100;
 }

@@ -18,7 +18,7 @@ import { eventsAt, jobsAt } from "../admin/project-view.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { eventViews } from "../admin/views.ts";
-import { event, history, job, live, overview, status } from "../resources/cluster-resources.ts";
+import { event, job, live, overview, status } from "../resources/cluster-resources.ts";
 import { about, listOf, time, timeOf } from "../resources/fields.ts";
 
 const rebalancing = z.object({ mode: z.enum(rebalanceModes) });
@@ -160,13 +160,6 @@ export const clusterRoutes = {
     reply: live,
     isStream: true,
     act: ({ deps, project }) => deps.watch.live(project),
-  }),
-  "GET /v1/history": route({
-    summary: "Show the traffic of all volumes in the last 15 minutes",
-    role: "viewer",
-    input: z.object({}),
-    reply: history,
-    act: ({ deps }) => deps.watch.history(null),
   }),
   "GET /v1/events": route({
     summary: "List what has happened in the cluster, oldest first; `after` is a sequence number",

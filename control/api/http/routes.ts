@@ -18,6 +18,7 @@ import { siteRoutes } from "../sites/site-routes.ts";
 import { snapshotDataRoutes } from "../snapshots/snapshot-data-routes.ts";
 import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
 import { spaceRoutes } from "../space/space-routes.ts";
+import { trafficRoutes } from "../traffic/traffic-routes.ts";
 import { volumeRoutes } from "../volumes/volume-routes.ts";
 
 /**
@@ -28,6 +29,7 @@ export const routes = withProblems(
   withExistOk({
     ...clusterRoutes,
     ...volumeRoutes,
+    ...trafficRoutes,
     ...snapshotRoutes,
     ...snapshotDataRoutes,
     ...spaceRoutes,

@@ -42,18 +42,6 @@ export const traffic = z
   .meta({ id: "Traffic" });
 export type Traffic = z.infer<typeof traffic>;
 
-/** Traffic history for charts: one series per metric, oldest first, ending at `until`. */
-export const history = z
-  .object({
-    until: time,
-    everySeconds: count,
-    readBytesPerSecond: z.array(rate),
-    writeBytesPerSecond: z.array(rate),
-    responseMs: about(z.array(rate), "0 where there were no commands"),
-  })
-  .meta({ id: "History" });
-export type History = z.infer<typeof history>;
-
 const refusal = z.object({
   code: z.enum(Object.keys(statusOfFault) as AdminFaultCode[]),
   message: about(z.string(), "what was wrong, the value, and what would be right"),
@@ -190,6 +178,10 @@ export const overview = z
       reclaimableBytes: about(bytes, "garbage; it counts as free, and makes way for new data"),
       hiddenBytes: about(bytes, "the part of the garbage that lies in partly overwritten chunks"),
       reserveBytes: about(z.int(), "set aside for garbage collection and repair"),
+      forecast: about(
+        z.object({ growthBytesPerDay: bytes, fullInDays: count }).optional(),
+        "absent in the first week, and while the used space does not keep growing",
+      ),
       writtenBytes: about(bytes, "written by volumes, before copies and deduplication"),
       classes: about(
         z.array(classSpace).optional(),

@@ -25,7 +25,7 @@ import { route } from "../admin/route.ts";
 import { deletedVolumeViews, volumeViews } from "../admin/views.ts";
 import { attachGrant, attachTokenText } from "../attach-protocol.ts";
 import { chapSecret } from "../chap-secret.ts";
-import { deletedVolume, history, protection, volume } from "../resources/cluster-resources.ts";
+import { deletedVolume, protection, volume } from "../resources/cluster-resources.ts";
 import { about, brickNumber, count, listOf, tokenMinutes } from "../resources/fields.ts";
 import { projectField } from "../resources/project-resources.ts";
 import { changeIfItFits } from "../space/fit.ts";
@@ -164,14 +164,6 @@ export const volumeRoutes = {
     input: z.object({ name }),
     reply: volumeWithDetails,
     act: (admin, { name }) => showWithDetails(admin, name),
-  }),
-  "GET /v1/volumes/{name}/history": route({
-    summary: "Show the traffic of a volume in the last 15 minutes",
-    role: "viewer",
-    forProjects: true,
-    input: z.object({ name }),
-    reply: history,
-    act: async (admin, { name }) => admin.deps.watch.history((await admin.freshVolume(name)).uuid),
   }),
   "POST /v1/volumes/{name}/resize": route({
     summary: "Change the size of a volume",

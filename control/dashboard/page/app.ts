@@ -25,6 +25,7 @@ import { ProjectsPage } from "./projects/projects-page.ts";
 import { ReceiversPage } from "./receivers/receivers-page.ts";
 import { SpacePage } from "./space/space-page.ts";
 import { sentence } from "./text/words.ts";
+import { TrafficPage } from "./traffic/traffic-page.ts";
 import { AttachPage } from "./volumes/attach-page.ts";
 import { CreateVolumePage } from "./volumes/create-volume-page.ts";
 import { VolumePage } from "./volumes/volume-page.ts";
@@ -125,6 +126,8 @@ function shown(place: Place, { newHost }: Carried) {
       return html`<${AttachPage} key=${place.volume} name=${place.volume} newHost=${newHost} />`;
     case "create-volume":
       return html`<${CreateVolumePage} />`;
+    case "traffic":
+      return html`<${TrafficPage} />`;
     case "bricks":
       return html`<${BricksPage} />`;
     case "hosts":

@@ -6,14 +6,9 @@ import {
   backupStatus,
   repository,
 } from "../../api/resources/backup-resources.ts";
-import {
-  deletedVolume,
-  event,
-  history,
-  host,
-  live,
-} from "../../api/resources/cluster-resources.ts";
+import { deletedVolume, event, host, live } from "../../api/resources/cluster-resources.ts";
 import { mirror } from "../../api/resources/mirror-resources.ts";
+import { history, top } from "../../api/resources/traffic-resources.ts";
 import {
   sampleBackupSchedules,
   sampleBackupStatuses,
@@ -22,12 +17,12 @@ import {
 } from "./sample-backups.ts";
 import {
   sampleCluster,
-  sampleHistory,
   sampleOfManyVolumes,
   sampleOfNothing,
   sampleRepair,
 } from "./sample-cluster.ts";
 import { sampleMirrors } from "./sample-mirrors.ts";
+import { sampleHistory, sampleTop } from "./sample-traffic.ts";
 
 test("the sample data matches the schemas of the API", () => {
   const all = [sampleCluster(), sampleRepair(), sampleOfManyVolumes(100), sampleOfNothing()];
@@ -36,7 +31,8 @@ test("the sample data matches the schemas of the API", () => {
     z.array(host).parse(cluster.hosts);
     z.array(event).parse(cluster.events);
     z.array(deletedVolume).parse(cluster.deleted);
-    history.parse(sampleHistory(cluster.live.overview.traffic));
+    history.parse(sampleHistory(cluster.live.overview.traffic, "day"));
+    top.parse(sampleTop(cluster.live, new URLSearchParams()));
   }
   z.array(repository).parse(sampleRepositories);
   z.array(backupStatus).parse(sampleBackupStatuses);

@@ -3,7 +3,6 @@ import type {
   Brick,
   DeletedVolume,
   Event,
-  History,
   Host,
   Live,
   Problem,
@@ -425,24 +424,4 @@ export function sampleOfNothing(): SampleCluster {
     events: [],
     session: { user: "owner", role: "admin" },
   };
-}
-
-/** A traffic history of sine waves around the given rates. */
-export function sampleHistory({
-  readBytesPerSecond,
-  writeBytesPerSecond,
-  responseMs = 0,
-}: Traffic) {
-  const wave = (level: number, shift: number) =>
-    Array.from({ length: 150 }, (_, at) => {
-      const swing = Math.sin(at / 7 + shift) + Math.sin(at / 3.1 + 2 * shift) / 2;
-      return level * (1 + (swing / 2) * Math.sin((149 - at) / 31));
-    });
-  return {
-    until: new Date(sampleNowMs).toISOString(),
-    everySeconds: 6,
-    readBytesPerSecond: wave(readBytesPerSecond, 1),
-    writeBytesPerSecond: wave(writeBytesPerSecond, 2),
-    responseMs: wave(responseMs, 3),
-  } satisfies History;
 }

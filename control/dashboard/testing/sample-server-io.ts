@@ -18,7 +18,6 @@ import {
 } from "./sample-backups.ts";
 import {
   type SampleCluster,
-  sampleHistory,
   sampleJournals,
   sampleSchedules,
   sampleSnapshots,
@@ -27,6 +26,7 @@ import {
 } from "./sample-cluster.ts";
 import { sampleMirrors } from "./sample-mirrors.ts";
 import { sampleSpace } from "./sample-space.ts";
+import { sampleHistory, sampleTop } from "./sample-traffic.ts";
 
 /** Serves the dashboard with a read-only sample cluster. */
 
@@ -80,10 +80,12 @@ async function answer(
   reply: ServerResponse,
 ): Promise<void> {
   const path = (request.url ?? "/").split("?")[0]!;
+  const query = new URLSearchParams(request.url?.split("?")[1]);
   const volume = /^\/v1\/volumes\/([^/]+)\/history$/.exec(path)?.[1];
   const resources: Readonly<Record<string, () => object>> = {
     ...(session !== null && { "/v1/session": () => session }),
-    "/v1/history": () => sampleHistory(live.overview.traffic),
+    "/v1/history": () => sampleHistory(live.overview.traffic, query.get("period")),
+    "/v1/top": () => sampleTop(live, query),
     "/v1/codes": () => ({ items: [] }),
     "/v1/hosts": () => ({ items: hosts }),
     "/v1/deleted-volumes": () => ({ items: deleted }),
@@ -110,7 +112,7 @@ async function answer(
   const resource =
     volume === undefined
       ? resources[path]
-      : () => sampleHistory(live.volumes[decodeURIComponent(volume)]!.traffic);
+      : () => sampleHistory(live.volumes[decodeURIComponent(volume)]!.traffic, query.get("period"));
   if (resource !== undefined && request.method === "GET") {
     reply.writeHead(200, { "content-type": "application/json" });
     reply.end(JSON.stringify(resource()));

@@ -78,6 +78,12 @@ export const stats: BrickStats = {
   past: { shards: [], branches: [] },
 };
 
+/** A brick's history of a week in which its used space has grown steadily. */
+export function growingDays(bytesPerDay: number): [number, number, number][] {
+  const today = Math.floor(wallMs / (24 * hourMs));
+  return Array.from({ length: 8 }, (_, at) => [today - 8 + at, at * bytesPerDay, at * bytesPerDay]);
+}
+
 /** A healthy state: three voters, four shards with two replicas each, and one volume. */
 export function wellState(): ClusterState {
   const cluster = new TestCluster(3, 4);

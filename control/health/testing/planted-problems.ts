@@ -15,6 +15,7 @@ import type { ProblemCode } from "../problem-codes.ts";
 import {
   clusterMs,
   downFor,
+  growingDays,
   hourMs,
   moving,
   noted,
@@ -214,6 +215,7 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
   code_blocked: [steps(coldData, brick(3, { full: true })), "volume disk0"],
   garbage_stuck: [state({ gcEpoch: 5, gc: { marked: 4, begunMs: 1, steady: {} } }), ""],
   space_low: [steps(...[1, 2, 3].map((at) => report({ usedBytes: 91, freeBytes: 16 }, at))), ""],
+  space_running_out: [report({ usedByDay: growingDays(10) }), ""],
   space_exhausted: [
     steps(brick(1, { full: true }), brick(2, { full: true })),
     "volume disk0, volume other",

@@ -78,6 +78,7 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "GET /v1/overview": none,
   "GET /v1/live": none,
   "GET /v1/history": none,
+  "GET /v1/top": none,
   "GET /v1/events": async () => ({ after: "1", limit: 10, internal: true }),
   "GET /v1/settings": async () => ({}),
   "POST /v1/settings": async () => ({ backgroundPercent: 20 }),

@@ -1,8 +1,6 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { progressText } from "../../../brick/metrics/progress.ts";
 import { exactSizeText, sizeText } from "../../../brick/metrics/size-text.ts";
-import { printableJson } from "../../../brick/printable.ts";
 import { strayText } from "../../../control/api/resources/class-text.ts";
 import type {
   Brick,
@@ -13,16 +11,15 @@ import type {
 } from "../../../control/api/resources/cluster-resources.ts";
 import { isHealthy } from "../../../control/health/problem-codes.ts";
 import { counted } from "../../../control/state/counted-text.ts";
-import { CommandError, exitCode } from "../../exit-codes.ts";
+import { exitCode } from "../../exit-codes.ts";
 import { healthText, timeText } from "../command-line/health-text.ts";
 import { markedTable, resourceTable } from "../command-line/resource-table.ts";
-import { showAgain } from "../command-line/screen-io.ts";
 import { workersText } from "../command-line/workers-text.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "./admin.ts";
+import { watchRoute } from "./watch.ts";
 
 type StatusOptions = AdminOptions & { check?: boolean; watch?: boolean; all?: boolean };
 
-const watchEveryMs = 2000;
 /** Limit on listed volumes, so that the problems printed above them stay on the screen. */
 const volumesShownMax = 20;
 const straysShownMax = 3;
@@ -34,26 +31,15 @@ export function addStatus(endisk: Command): void {
     .option("--check", `exit with code ${exitCode.unhealthy} if there is a problem`)
     .action(async (options: StatusOptions) => {
       const { check = false, watch = false, all = false } = options;
-      if (watch) return watchStatus(options, all);
+      if (watch) {
+        const text = (status: Status) =>
+          `${timeText(Date.now())}\n\n${statusText(status, Date.now(), all)}`;
+        return watchRoute(options, "GET /v1/status", {}, text);
+      }
       const status = await ask(options, "GET /v1/status");
       print(options, status, () => statusText(status, Date.now(), all));
       if (check && !isHealthy(status.health.problems)) process.exitCode = exitCode.unhealthy;
     });
-}
-
-/** Refreshes the status until it is interrupted, even while the cluster is unreachable. */
-async function watchStatus(options: AdminOptions, all: boolean): Promise<never> {
-  for (;;) {
-    try {
-      const status = await ask(options, "GET /v1/status");
-      if (options.json === true) process.stdout.write(`${printableJson(status, 0)}\n`);
-      else showAgain(`${timeText(Date.now())}\n\n${statusText(status, Date.now(), all)}`);
-    } catch (error) {
-      if (!(error instanceof CommandError) || error.exit !== exitCode.unavailable) throw error;
-      if (options.json !== true) showAgain(`${timeText(Date.now())}\n\n${error.message}`);
-    }
-    await sleep(watchEveryMs);
-  }
 }
 
 /** Formats the output of `endisk status`. `all` adds internal details. */
@@ -68,6 +54,7 @@ export function statusText(status: Status, wallMs: number, all: boolean): string
     ...(space.classes ?? []).map(classLine),
     ...unreachableLine(space),
     ...reclaimableLine(space),
+    ...forecastLine(space),
     `written ${sizeText(space.writtenBytes)} by volumes, before copies and deduplication`,
     ...deletedLine(status.deletedVolumes),
     ...strayLines(status.volumes, all),
@@ -79,6 +66,14 @@ export function statusText(status: Status, wallMs: number, all: boolean): string
     "",
     all ? volumesText(status.volumes, markedTable) : largestVolumesText(status.volumes),
   ].join("\n");
+}
+
+function forecastLine({ forecast }: Status["space"]): string[] {
+  if (forecast === undefined) return [];
+  const { fullInDays, growthBytesPerDay } = forecast;
+  return [
+    `        full in about ${counted(fullInDays, "day")}, as it grows by ${sizeText(growthBytesPerDay)} a day`,
+  ];
 }
 
 function classLine(space: NonNullable<Status["space"]["classes"]>[number]): string {

@@ -32,7 +32,6 @@ import {
 import { askAllStats } from "../../../control/node/brick-stats.ts";
 import type { Installation } from "../../../control/node/installed-build.ts";
 import { handOverWork } from "../../../control/node/planned-stop.ts";
-import { TrafficMeter, tickMs } from "../../../control/node/traffic.ts";
 import { hostsReturnMs } from "../../../control/node/volume-users.ts";
 import { deliver } from "../../../control/notify/sending/deliver-io.ts";
 import { Notifier } from "../../../control/notify/sending/notifier.ts";
@@ -96,7 +95,6 @@ export async function startBrick(
   const folder = await openFolder(options);
   const peers = peerNetworkOf(options, folder);
   const sites = await openSiteNetwork(options);
-  const meter = new TrafficMeter();
   const latencies = new Map<string, LatencyHistogram>();
   for (const kind of ["read", "write", "unmap", "copy"])
     latencies.set(kind, new LatencyHistogram());
@@ -106,13 +104,7 @@ export async function startBrick(
     siteNetwork: sites.network,
     onState: (state) => authority?.onState(state),
     onOutOfServiceChange: () => authority?.notify(),
-    meter,
-    hooks: {
-      answered: (kind, elapsedMs, volume, doneBytes) => {
-        latencies.get(kind)!.observe(elapsedMs);
-        meter.answered(kind, elapsedMs, volume, doneBytes);
-      },
-    },
+    onAnswered: (kind, elapsedMs) => latencies.get(kind)!.observe(elapsedMs),
   });
   const { identity } = folder;
   const search = peers.search(node);
@@ -125,11 +117,10 @@ export async function startBrick(
     : await openPortal(options, { identity, node, authority, commands });
   if (portal === null) node.usersOf = () => [];
   node.hosts = () => portal?.opened?.hosts() ?? [];
-  const ticking = setInterval(() => meter.tick(Date.now()), tickMs);
   const diskHealth = diskHealthReader(options.dataFolder);
   node.disks = () => diskHealth()?.disks;
   node.keyFiles = folder.keys;
-  const sources = brickMetrics({ node, wire: peers.wire, commands, latencies, meter });
+  const sources = brickMetrics({ node, wire: peers.wire, commands, latencies });
   const metrics = metricsText(node.number, { ...sources, diskHealth });
   const { proxy, log } = options;
   const hasPortal = () => portal?.isOpen ?? true;
@@ -142,7 +133,6 @@ export async function startBrick(
     statusLine: () => `brick ${node.number} ${activityOf(node, portal)}`,
     ...controlsOf(node, peers),
     stop: async (deadline) => {
-      clearInterval(ticking);
       search.stop();
       const quorum = hasLease(node) ? "" : " (there is no quorum)";
       deadline.waitsFor = "the other bricks to take its work over";
@@ -262,7 +252,7 @@ async function openNode(
   peers: PeerNetwork,
   wiring: Pick<
     NodeOptions,
-    "installation" | "siteNetwork" | "onState" | "onOutOfServiceChange" | "meter" | "hooks"
+    "installation" | "siteNetwork" | "onState" | "onOutOfServiceChange" | "onAnswered"
   >,
 ): Promise<BrickNode> {
   const { dataFolder, masterKeyFile, memoryBytes, log } = options;

@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { History, Traffic } from "../../../api/resources/cluster-resources.ts";
-import { linesOf, withTraffic } from "./history.ts";
 import { mergePatch } from "./merge-patch.ts";
 
 test("a merge patch changes, adds and removes fields as in RFC 7396, appendix A", () => {
@@ -32,31 +30,4 @@ test("a merge patch keeps the identity of objects that it does not change", () =
   assert.equal(merged.volumes.b, target.volumes.b);
   assert.notEqual(merged.volumes.a, target.volumes.a);
   assert.equal(target.volumes.a.size, 1);
-});
-
-const until = "2026-12-24T10:00:00.000Z";
-const history: History = {
-  until,
-  everySeconds: 300,
-  readBytesPerSecond: [5, 6],
-  writeBytesPerSecond: [1, 2, 3, 4],
-  responseMs: [],
-};
-const traffic = { readBytesPerSecond: 9, writeBytesPerSecond: 8 } as Traffic;
-
-test("a chart's traffic history is padded or trimmed to 15 minutes", () => {
-  const lines = linesOf(history);
-  assert.deepEqual(lines.reading, [0, 5, 6]);
-  assert.deepEqual(lines.writing, [2, 3, 4]);
-  assert.deepEqual(lines.responding, [0, 0, 0]);
-});
-
-test("a chart gains one value per elapsed interval, even after a pause in updates", () => {
-  const lines = linesOf(history);
-  const after = (seconds: number) =>
-    withTraffic(lines, traffic, Date.parse(until) + seconds * 1000);
-  assert.equal(after(299), lines);
-  assert.deepEqual(after(301).reading, [5, 6, 9]);
-  assert.equal(after(301).untilMs, Date.parse(until) + 300_000);
-  assert.deepEqual(after(9000).reading, [9, 9, 9]);
 });

@@ -10,6 +10,7 @@ export type Place =
         | "volumes"
         | "space"
         | "create-volume"
+        | "traffic"
         | "bricks"
         | "hosts"
         | "backups"
@@ -37,6 +38,7 @@ export function placeOf(path: string): Place {
     "volumes",
     "space",
     "create-volume",
+    "traffic",
     "bricks",
     "hosts",
     "backups",
@@ -93,7 +95,7 @@ export interface NavigationItem extends PageLink {
 }
 
 export const navigation: readonly NavigationItem[] = [
-  { path: "/", text: "Overview", picture: "overview", key: "o", places: ["overview"] },
+  { path: "/", text: "Overview", picture: "overview", key: "o", places: ["overview", "traffic"] },
   {
     path: "/volumes",
     text: "Volumes",

@@ -36,6 +36,7 @@ export function OverviewPage() {
     <div class="columns">
       <section class="panel">
         <header><h2>${volumes.length > volumesShown ? "Largest volumes" : "Volumes"}</h2>
+          <a class="button small to-traffic" href="/traffic">Who is busy</a>
           ${mayChange && html`<a class="button small" href="/create-volume">${icon("plus")}Create volume</a>`}
         </header>
         ${
@@ -118,17 +119,20 @@ function healthLine({ state, headline, detail }: Overview["health"], action: Chi
 /** Shows the free space, and the total traffic of all volumes. */
 function Numbers({ overview, at }: { overview: Overview; at: string }) {
   const { space, traffic } = overview;
-  const lines = useHistory(null, traffic, at);
+  const history = useHistory(undefined, "hour", at);
   const writable = size(space.writableBytes);
   return html`<section class="panel numbers" aria-label="Space and traffic">
     <div>
       ${bigNumber("Free space for", writable.value, `${writable.unit} more data`)}
       ${gauge(space.usedBytes, space.capacityBytes, "large")}
       <p class="faint">${partText(space.freeBytes, space.capacityBytes)} free, at ${counted(space.copies, "copy").replace("copys", "copies")}</p>
+      ${space.forecast && html`<p class="faint">Full in about ${counted(space.forecast.fullInDays, "day")}</p>`}
     </div>
-    ${trafficLines(traffic, lines).map(
-      ({ now, line, label }) =>
-        html`<div>${bigNumber(label, now.value, now.unit)}${sparkline(line)}</div>`,
-    )}
+    ${trafficLines(traffic, history, "hour")
+      .slice(1)
+      .map(
+        ({ now, line, label }) =>
+          html`<div>${bigNumber(label, now.value, now.unit)}${sparkline(line)}</div>`,
+      )}
   </section>`;
 }

@@ -1,7 +1,8 @@
-import { clockText, secondText } from "../text/date-time.ts";
+import type { History } from "../../../api/resources/traffic-resources.ts";
+import { clockText, dayText, sinceText } from "../text/date-time.ts";
 import { html } from "./html.ts";
 
-/** One data series of a chart, covering the last 15 minutes. */
+/** One data series of a chart, oldest value first. */
 export interface ChartLine {
   readonly label: string;
   readonly values: readonly number[];
@@ -33,7 +34,7 @@ function drawn(line: ChartLine) {
     return `${x.toFixed(1)} ${(height - (value / top) * height).toFixed(1)}`;
   });
   const highest = textOf(Math.max(0, ...values));
-  const spoken = `${label} in the last 15 minutes: at most ${highest}`;
+  const spoken = `${label}: at most ${highest}`;
   return html`<svg viewBox="0 0 ${width} ${height}" preserveAspectRatio="none"
     role="img" aria-label=${spoken}>
     <path class="area" d=${`M0 ${height}L${points.join("L")}L${width} ${height}Z`} />
@@ -46,35 +47,58 @@ export function sparkline(line: ChartLine | null) {
   return html`<div class="chart small">${line && drawn(line)}</div>`;
 }
 
-/** A chart with a scale and a time axis. `setMark` moves the cursor in all charts of its group. */
-export function fullChart(
-  line: ChartLine | null,
-  { untilMs, spanMs, mark }: { untilMs: number; spanMs: number; mark: Mark },
-  setMark: (mark: Mark) => void,
-) {
-  if (line === null)
+/** The time axis and the cursor, which a group of charts shares. */
+interface Axis extends Pick<History, "since" | "everySeconds"> {
+  readonly now: Date;
+  readonly mark: Mark;
+  /** The start of the step that was clicked. */
+  readonly chosen: string | undefined;
+  setMark(mark: Mark): void;
+  chooseStep(at: number): void;
+}
+
+const keySteps: Readonly<Record<string, number>> = { ArrowLeft: -1, ArrowRight: 1 };
+
+/** A chart with a scale and a time axis. A click or the arrow keys choose a step. */
+export function fullChart(line: ChartLine | null, axis: Axis | null) {
+  if (line === null || axis === null)
     return html`<div class="chart full"></div><div class="times">${"\u00a0"}</div>`;
-  const { values, textOf, topMin } = line;
-  const at = mark === null ? 0 : Math.round(mark * (values.length - 1));
-  const timeAt = (part: number) => new Date(untilMs - spanMs * (1 - part));
-  const onMove = (event: PointerEvent) => {
+  const { label, values, textOf, topMin } = line;
+  const { now, mark, setMark, chooseStep } = axis;
+  const [sinceMs, stepMs] = [Date.parse(axis.since), axis.everySeconds * 1000];
+  const last = values.length - 1;
+  const stepAt = (part: number) => Math.min(last, Math.max(0, Math.round(part * last)));
+  const timeOf = (at: number) => new Date(sinceMs + at * stepMs);
+  const partOf = (event: MouseEvent) => {
     const box = (event.currentTarget as Element).getBoundingClientRect();
-    setMark(Math.min(1, Math.max(0, (event.clientX - box.left) / box.width)));
+    return Math.min(1, Math.max(0, (event.clientX - box.left) / box.width));
   };
+  const chosen = axis.chosen && stepAt((Date.parse(axis.chosen) - sinceMs) / stepMs / last);
+  const focused = typeof chosen === "number" ? chosen : last;
+  const onKeyDown = ({ key }: KeyboardEvent) => {
+    if (key in keySteps) chooseStep(stepAt((focused + keySteps[key]!) / last));
+  };
+  const tickText = (at: Date) => (last * stepMs > 86_400_000 ? dayText(at, now) : clockText(at));
   return html`
-    <div class="chart full" onPointerMove=${onMove} onPointerLeave=${() => setMark(null)}>
+    <div class="chart full" tabindex="0" role="slider" aria-label=${label}
+      aria-valuemin="0" aria-valuemax=${last} aria-valuenow=${focused}
+      aria-valuetext=${`${sinceText(timeOf(focused), now)}: ${textOf(values[focused]!)}`}
+      onPointerMove=${(event: PointerEvent) => setMark(partOf(event))}
+      onPointerLeave=${() => setMark(null)} onKeyDown=${onKeyDown}
+      onClick=${(event: MouseEvent) => chooseStep(stepAt(mark ?? partOf(event)))}>
       <span class="scale">${textOf(scaleTop(values, topMin))}</span>
       ${drawn(line)}
+      ${typeof chosen === "number" && html`<div class="mark chosen" style=${{ left: `${(chosen / last) * 100}%` }}></div>`}
       ${
         mark !== null &&
         html`<div class="mark" style=${{ left: `${mark * 100}%` }}>
           <span class=${mark > 0.5 ? "left" : ""}
-            >${textOf(values[at]!)} <small>${secondText(timeAt(mark))}</small></span>
+            >${textOf(values[stepAt(mark)]!)} <small>${sinceText(timeOf(stepAt(mark)), now)}</small></span>
         </div>`
       }
     </div>
     <div class="times" aria-hidden="true">
-      ${[0, 1 / 3, 2 / 3].map((part) => html`<span>${clockText(timeAt(part))}</span>`)}
+      ${[0, 1 / 3, 2 / 3].map((part) => html`<span>${tickText(timeOf(stepAt(part)))}</span>`)}
       <span>Now</span>
     </div>`;
 }

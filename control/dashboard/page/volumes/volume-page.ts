@@ -1,21 +1,19 @@
 import { useState } from "preact/hooks";
 import type { Job, Volume } from "../../../api/resources/cluster-resources.ts";
-import { shownSeconds, useHistory } from "../cluster/history.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { useTitle } from "../frame/title.ts";
-import { fullChart, type Mark } from "../parts/chart.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { Menu } from "../parts/menu.ts";
 import { notice, tag, withCode } from "../parts/notice.ts";
 import { problemNotices, seriousProblems } from "../parts/problems.ts";
-import { bigNumber, trafficLines } from "../parts/traffic.ts";
 import { CloneVolume } from "../snapshots/past-question.ts";
 import { VolumePast } from "../snapshots/volume-past.ts";
 import { spanText } from "../text/date-time.ts";
 import { partText, sizeText } from "../text/size.ts";
 import { capital, counted, printable, sentence } from "../text/words.ts";
+import { TrafficPanel } from "../traffic/traffic-panel.ts";
 import { classFacts } from "./class-choice.ts";
 import { codingFacts } from "./cold-data.ts";
 import { DeleteVolume } from "./delete-volume.ts";
@@ -70,7 +68,7 @@ export function VolumePage({ name }: { name: string }) {
     ${problemNotices(volume)}
     ${restoring(restore)}
     ${restore?.damage && html`<${RestoreDamage} volume=${name} damage=${restore.damage} />`}
-    <${VolumeTraffic} volume=${volume} />
+    <${TrafficPanel} volume=${name} traffic=${volume.traffic} />
     <${VolumePast} volume=${volume}>
       ${about(volume, live.overview.failuresMax)}
       <${VolumeHosts} volume=${volume} />
@@ -152,18 +150,4 @@ function about(volume: Volume, failuresMax: number) {
 function sourceText({ volume, snapshot, backup }: NonNullable<Volume["source"]>): string {
   if (backup !== undefined) return `Backup ${backup.slice(0, 12)}`;
   return snapshot === undefined ? `Volume ${volume}` : `Snapshot ${snapshot} of ${volume}`;
-}
-
-/** Shows a volume's current traffic, with charts of the last 15 minutes. */
-function VolumeTraffic({ volume }: { volume: Volume }) {
-  const { live } = usePage();
-  const [mark, setMark] = useState<Mark>(null);
-  const lines = useHistory(volume.name, volume.traffic, live.at);
-  const times = { untilMs: lines?.untilMs ?? 0, spanMs: shownSeconds * 1000, mark };
-  return html`<section class="panel numbers charts" aria-label="Traffic">
-    ${trafficLines(volume.traffic, lines).map(
-      ({ label, now, line }) =>
-        html`<div>${bigNumber(label, now.value, now.unit)}${fullChart(line, times, setMark)}</div>`,
-    )}
-  </section>`;
 }

@@ -12,7 +12,6 @@ import {
   unsavedVolumes,
 } from "../../../../control/health/backups/backup-status.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
-import type { TrafficMeter } from "../../../../control/node/traffic.ts";
 import { liveMembers, replicasNow } from "../../../../control/state/shards/shard-commands.ts";
 import type { CommandCounters } from "./command-counters.ts";
 import type { BackupFigures, MetricName, MetricSources } from "./metrics.ts";
@@ -58,9 +57,8 @@ export function brickMetrics(parts: {
   wire: () => RealNetwork | null;
   commands: CommandCounters;
   latencies: ReadonlyMap<string, LatencyHistogram>;
-  meter: TrafficMeter;
 }): MetricSources {
-  const { node, wire, commands, latencies, meter } = parts;
+  const { node, wire, commands, latencies } = parts;
   const { store, map, volumes, repair, heal, control, gc, compactor, coder } = node;
   return {
     // This return type makes the compiler reject a missing metric.
@@ -182,7 +180,7 @@ export function brickMetrics(parts: {
     traffic: () => {
       const { volumes, attachments } = control.state();
       return Object.values(volumes)
-        .map(({ name, uuid }) => ({ name, uuid, ...meter.total(uuid) }))
+        .map(({ name, uuid }) => ({ name, uuid, ...node.history.meter.total(uuid) }))
         .filter((of) => of.reads + of.writes > 0 || attachments[of.uuid]?.brick === node.number);
     },
     backupStatuses: () => backupFigures(node),

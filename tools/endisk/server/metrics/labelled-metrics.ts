@@ -1,5 +1,5 @@
+import type { Sums } from "../../../../control/history/traffic-meter.ts";
 import type { DiskReport } from "../../../../control/node/disk-report.ts";
-import type { Sums } from "../../../../control/node/traffic.ts";
 import type { DiskHealth } from "../../disk-health/health-file-io.ts";
 import type { StatusFigures } from "./status-metrics.ts";
 
@@ -52,6 +52,10 @@ function sample(labels: Record<string, string>, value: number | undefined) {
 export const labelledMetricTable: Readonly<Record<string, readonly [help: string, Samples]>> = {
   endisk_build_info: ["Always 1; names the running build", ({ build }) => sample({ build }, 1)],
   endisk_problem: ["Problems that `endisk status` shows, at the leader", ofProblems],
+  endisk_full_in_seconds: [
+    "Forecast of the time until the cluster is full, at the leader; absent without growth",
+    ({ status: { forecast } }) => sample({}, forecast && forecast.fullInDays * 86_400),
+  ],
   endisk_volume_size_bytes: ["Size of a volume, at the leader", ofVolumes("sizeBytes")],
   endisk_volume_used_bytes: ["Written part of a volume, at the leader", ofVolumes("usedBytes")],
   endisk_volume_other_class_bytes: [

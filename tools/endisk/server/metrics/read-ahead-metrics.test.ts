@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../../brick/platform/prng.ts";
 import { grainBytes, MiB } from "../../../../brick/sizes.ts";
-import { TrafficMeter } from "../../../../control/node/traffic.ts";
 import { SimCluster } from "../../../../test/sim/sim-cluster.ts";
 import { brickMetrics } from "./brick-metrics.ts";
 import { CommandCounters } from "./command-counters.ts";
@@ -33,7 +32,6 @@ test("read-ahead stays within its memory budget and is exported as a metric", as
     wire: () => null,
     commands,
     latencies: new Map(),
-    meter: new TrafficMeter(),
   });
   const ahead = () => {
     const values = metrics.values();

@@ -1,6 +1,7 @@
 import { healthInput, spaceByClass } from "../../../../control/api/admin/cluster-status.ts";
 import { problemSeverity } from "../../../../control/health/problem-codes.ts";
 import { problemsOf } from "../../../../control/health/problems.ts";
+import { type Forecast, spaceForecast } from "../../../../control/health/space-forecast.ts";
 import { classPlacementOf } from "../../../../control/health/volumes/class-placement.ts";
 import type { BrickNode } from "../../../../control/node/brick-node.ts";
 import { askAllStats, isMappedKnown, mappedBytes } from "../../../../control/node/brick-stats.ts";
@@ -19,6 +20,7 @@ export interface StatusFigures {
     otherClassBytes?: number;
   }[];
   readonly classes?: ReturnType<typeof spaceByClass>;
+  readonly forecast?: Forecast | undefined;
 }
 
 /** Only the Raft leader exports these, so that sums are right. Others report only `no_leader`. */
@@ -51,5 +53,10 @@ async function gather(node: BrickNode): Promise<StatusFigures> {
     const isKnown = isMappedKnown(facts.state, stats, branch);
     return { name, sizeBytes, ...stray, ...(isKnown && { usedBytes: mapped.get(branch) ?? 0 }) };
   });
-  return { problems: problemsOf(facts), volumes, classes: spaceByClass(facts) };
+  return {
+    problems: problemsOf(facts),
+    volumes,
+    classes: spaceByClass(facts),
+    forecast: spaceForecast(facts),
+  };
 }
