@@ -32,8 +32,10 @@ test("one call tells a volume's hosts, snapshots, schedules and backups, also to
   hold.end("lost");
   await cluster.until(() => holdersOf(cluster.state, uuid)[0]!.awaySinceMs !== undefined);
   const { details } = await show();
-  assert.equal(details!.snapshotCount, 6);
-  assert.equal(details!.newestSnapshots.map((snapshot) => snapshot.name).join(""), "fedcb");
+  const { items } = await order("GET /v1/snapshots", { volume: name });
+  assert.equal(details!.snapshotCount, items.length);
+  const newest = items.slice(0, 5).map(({ id, name, takenAt }) => ({ id, name, takenAt }));
+  assert.deepEqual(details!.newestSnapshots, newest);
   await order("POST /v1/schedules", { selector: {}, keep });
 
   const text = detailsText(await show(), operator.wallMs()).join("\n");
