@@ -131,6 +131,7 @@ volume create db --size 16MiB --copies 1 --exist-ok
 volume create db --size 32MiB --copies 1 --exist-ok => sizeBytes is
 volume list
 volume codes
+space
 volume resize db --size 32MiB
 volume set db --compress
 volume limit db --iops 500
@@ -228,7 +229,7 @@ status => the token was not sent
   .split("\n");
 
 /** These call the cluster with the token too, but would change this machine. */
-const needingRoot = ["attach"];
+const needingRoot = ["attach", "mount", "unmount"];
 
 test("every command works with a token, or says why it works only on its own machine", async () => {
   for (const command of commandsUnder(endiskCommands())) {

@@ -196,7 +196,7 @@ const values: Record<string, string> = {
   BRICK: "2",
   CLASS: "ssd hdd",
   DIR: "a b",
-  DURATION: "20m 30m",
+  DURATION: "20min 30min",
   FILE: "1.line 2.line",
   FORMAT: "qcow2 vmdk",
   ID: "1".repeat(32),
@@ -209,7 +209,7 @@ const values: Record<string, string> = {
   SHARE: "5% 6%",
   SIZE: "3GiB 5GiB",
   STORAGE: "fast",
-  TIME: "20m 30m",
+  TIME: "20min 30min",
   URL: "https://a.example.org https://b.example.org",
 };
 for (const argument of ["add", "move", "remove", "show"]
@@ -246,7 +246,7 @@ const unseen: Record<string, string> = {
   "up --supervised": "the launcher reads it",
   "upgrade --allow-pause": "it needs a machine to restart",
   "upgrade --timeout": "it needs time to pass",
-  "brick restart --allow-pause": "it needs a brick to restart",
+  "brick restart --allow-pause": "the brick that the test names does not exist",
   "brick restart --timeout": "it needs time to pass",
 };
 
@@ -299,6 +299,10 @@ const replies = new Map(
 );
 
 Object.assign(reply("GET /v1/jobs/{id}")!, { state: "running" });
+// `brick restart` needs a brick in service, and no critical problem.
+Object.assign((reply("GET /v1/bricks") as { items: object[] }).items[0]!, { status: "up" });
+const { health } = reply("GET /v1/status") as { health: { problems: object[] } };
+Object.assign(health.problems[0]!, { severity: "warning" });
 
 const folder = fs.mkdtempSync(join(tmpdir(), "endisk-options-"));
 after(() => fs.rmSync(folder, { recursive: true }));

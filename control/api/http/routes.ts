@@ -1,7 +1,6 @@
 import { accountRoutes } from "../accounts/account-routes.ts";
 import { certificateRoutes } from "../accounts/certificate-routes.ts";
 import { credentialRoutes } from "../accounts/credential-routes.ts";
-import { withExistOk } from "../admin/existing.ts";
 import { withProblems } from "../admin/resource-problems.ts";
 import { auditRoutes } from "../audit/audit-routes.ts";
 import { backupRoutes, repositoryRoutes } from "../backups/backup-routes.ts";
@@ -9,6 +8,7 @@ import { brickRoutes } from "../bricks/brick-routes.ts";
 import { secretRoutes } from "../bricks/secret-routes.ts";
 import { upgradeRoutes } from "../bricks/upgrade-routes.ts";
 import { clusterRoutes } from "../cluster/cluster-routes.ts";
+import { volumeDetailRoutes } from "../details/volume-details.ts";
 import { hostRoutes } from "../hosts/host-routes.ts";
 import { mirrorRoutes } from "../mirrors/mirror-routes.ts";
 import { mountRoutes } from "../mounts/mount-routes.ts";
@@ -20,6 +20,7 @@ import { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
 import { spaceRoutes } from "../space/space-routes.ts";
 import { trafficRoutes } from "../traffic/traffic-routes.ts";
 import { volumeRoutes } from "../volumes/volume-routes.ts";
+import { withExistOk } from "./existing.ts";
 
 /**
  * Everything that the API can do, one row each (admin/route.ts). The server, the OpenAPI
@@ -29,6 +30,7 @@ export const routes = withProblems(
   withExistOk({
     ...clusterRoutes,
     ...volumeRoutes,
+    ...volumeDetailRoutes,
     ...trafficRoutes,
     ...snapshotRoutes,
     ...snapshotDataRoutes,

@@ -41,7 +41,6 @@ import {
 } from "./volume-changes.ts";
 import { createEquippedVolume } from "./volume-creation.ts";
 import { deleteVolume, destroyVolume, undeleteVolume } from "./volume-deletion.ts";
-import { showWithDetails, volumeWithDetails } from "./volume-details.ts";
 import { forgetHost } from "./volume-holders.ts";
 
 const sizeBytes = about(z.int(), `a multiple of ${volumeBytesStep}, up to ${volumeBytesMax}`);
@@ -155,15 +154,6 @@ export const volumeRoutes = {
     act: async (admin, { uptime }) => ({
       items: protections(await admin.fresh(), await admin.stats(), uptime, admin.project),
     }),
-  }),
-  "GET /v1/volumes/{name}": route({
-    summary: "Show a volume, with its sessions, snapshots, schedules and backups",
-    role: "viewer",
-    forProjects: true,
-    commands: ["volume show"],
-    input: z.object({ name }),
-    reply: volumeWithDetails,
-    act: (admin, { name }) => showWithDetails(admin, name),
   }),
   "POST /v1/volumes/{name}/resize": route({
     summary: "Change the size of a volume",

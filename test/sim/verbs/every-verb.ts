@@ -230,6 +230,8 @@ const table: Readonly<Record<RouteName, Fields | Fields[]>> = {
   "POST /v1/bricks/{number}/drain": ofBrick(),
   "POST /v1/bricks/{number}/remove": ofBrick({ lost: true }),
   "POST /v1/bricks/{number}/upgrade": ofBrick(),
+  // The brick has booted since, so this restarts nothing.
+  "POST /v1/bricks/{number}/restart": ofBrick({ boot: 0 }),
   "POST /v1/upgrade/finish": none,
   "POST /v1/force-quorum": async (has) => ({ lost: [has.absent], acceptLoss: true }),
   "POST /v1/join-tokens": async () => ({ minutes: 1 }),

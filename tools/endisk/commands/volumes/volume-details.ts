@@ -1,5 +1,5 @@
 import { printable } from "../../../../brick/printable.ts";
-import type { VolumeWithDetails } from "../../../../control/api/volumes/volume-details.ts";
+import type { VolumeWithDetails } from "../../../../control/api/details/volume-details.ts";
 import { exactTimeText, timeText } from "../../command-line/health-text.ts";
 import { table } from "../../command-line/table.ts";
 import { backupSchedulesText, backupStatusText } from "../backups/backup-text.ts";

@@ -5,6 +5,9 @@ import { own, tokenNamed } from "../../../brick/cluster/records/accounts.ts";
 import type { ChapRecord } from "../../../brick/cluster/records/initiator-records.ts";
 import { parseSiteToken } from "../../site/site-token.ts";
 import type { accountRoutes } from "../accounts/account-routes.ts";
+import type { Admin } from "../admin/admin.ts";
+import { Refusal, replyOf, unwrap } from "../admin/refusal.ts";
+import type { Route } from "../admin/route.ts";
 import type { repositoryRoutes } from "../backups/backup-routes.ts";
 import { existingRepository } from "../backups/repositories.ts";
 import type { creatingRoutes } from "../creating-routes.ts";
@@ -18,9 +21,6 @@ import type { snapshotRoutes } from "../snapshots/snapshot-routes.ts";
 import { showSnapshot, uuidsOf } from "../snapshots/snapshots.ts";
 import { hostAddition } from "../volumes/chap-fields.ts";
 import type { volumeRoutes } from "../volumes/volume-routes.ts";
-import type { Admin } from "./admin.ts";
-import { Refusal, replyOf, unwrap } from "./refusal.ts";
-import type { Route } from "./route.ts";
 
 /**
  * A script must be able to run twice. So every route that creates something with a name takes

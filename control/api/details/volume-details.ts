@@ -1,7 +1,9 @@
 import { z } from "zod";
 import { holdersOf } from "../../../brick/cluster/holders.ts";
 import { initiatorNameOf } from "../../../brick/logical-unit/iscsi-name.ts";
+import { volumeName } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
+import { route } from "../admin/route.ts";
 import { backupSchedulesFor, backupStatusesFor } from "../backups/backup-views.ts";
 import { backupSchedule, backupStatus } from "../resources/backup-resources.ts";
 import { volume } from "../resources/cluster-resources.ts";
@@ -29,12 +31,24 @@ const details = z.object({
   backups: about(z.array(backupStatus), "its last backup in each repository"),
 });
 
-export const volumeWithDetails = volume
+const volumeWithDetails = volume
   .extend({ details: about(details.optional(), "a brick of 1.0.0-rc.1 leaves them out") })
   .meta({ id: "VolumeWithDetails" });
 export type VolumeWithDetails = z.infer<typeof volumeWithDetails>;
 
-export async function showWithDetails(admin: Admin, given: string): Promise<VolumeWithDetails> {
+export const volumeDetailRoutes = {
+  "GET /v1/volumes/{name}": route({
+    summary: "Show a volume, with its sessions, snapshots, schedules and backups",
+    role: "viewer",
+    forProjects: true,
+    commands: ["volume show"],
+    input: z.object({ name: volumeName }),
+    reply: volumeWithDetails,
+    act: (admin, { name }) => showWithDetails(admin, name),
+  }),
+};
+
+async function showWithDetails(admin: Admin, given: string): Promise<VolumeWithDetails> {
   const { uuid, name } = await admin.freshVolume(given);
   const { state } = admin;
   const { backedUp, backupRuns } = admin.node.control.state();
