@@ -26,6 +26,25 @@ export interface View {
 
 export const desk: View = { width: 1440, height: 900, theme: "light" };
 export const phone: View = { width: 390, height: 844, theme: "dark" };
+export const narrowPhone: View = { width: 375, height: 667, theme: "light" };
+
+/** A script that ends after two frames, when the page is painted and its effects have run. */
+export const painted = `new Promise((resolve) =>
+  requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(resolve))))`;
+
+/** The texts and buttons that reach beyond the side of the screen, or of their dialog or panel. */
+export function overflowing(page: Page): Promise<string[]> {
+  return page.evaluate<
+    string[]
+  >(`[...document.querySelectorAll("button, a, h1, h2, p, td, th, label, .tag")]
+    .filter((part) => {
+      const { left, right, width } = part.getBoundingClientRect();
+      const frame = (part.closest("dialog, .panel") ?? document.body).getBoundingClientRect();
+      const isCut = left < Math.max(0, frame.left) - 1 || right > Math.min(innerWidth, frame.right) + 1;
+      return width > 1 && isCut;
+    })
+    .map((part) => part.outerHTML.slice(0, 120))`);
+}
 
 /** The uncaught errors and console errors of a page, in order. */
 export interface Faults {

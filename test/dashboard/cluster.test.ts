@@ -358,7 +358,10 @@ test("the CHAP secret of a new host is shown only once", async () => {
 test("running the command copied from the dashboard adds a brick", async () => {
   await page.goto(at(1, "/bricks"));
   await button("Add brick").click();
-  await page.getByLabel("Address of the new machine").fill(newMachine);
+  const address = page.getByLabel("Address of the new machine");
+  await address.fill(`${newMachine}:26003`);
+  assert.equal(await address.and(page.locator(":invalid")).count(), 1);
+  await address.fill(newMachine);
   await button("Show the command").click();
   const command = await copied(page.getByRole("button", { name: /^Copy: Command that starts/ }));
   paste(command.replace("/srv/endisk", join(cluster.folder, "new-brick")));
@@ -395,15 +398,36 @@ test("the brick's recovery updates the health summary", async () => {
   await page.getByRole("heading", { name: "Everything is in order" }).waitFor();
 });
 
-test("when the brick that serves the page dies, a banner links to the next brick", async () => {
+test("when the page's brick dies, a form says so, sign-out works, and links lead to the others", async () => {
+  const { page: leaver, context } = await visit(browser, desk);
+  const [link] = (await cluster.callApi("POST /v1/login-links")).links;
+  await leaver.goto(at(1, `/login?as=leaver${new URL(link!).hash}`));
+  await leaver.getByText("leaver", { exact: true }).waitFor();
   await page.goto(at(1, "/volumes/disk0"));
-  await page.getByRole("heading", { name: "disk0" }).waitFor();
+  await button("Take snapshot").click();
   cluster.kill(1);
-  const next = page.getByRole("link", { name: "Continue at brick 2" });
-  await next.click();
+  await page.getByRole("dialog").getByRole("button", { name: "Take snapshot" }).click();
+  await page.getByRole("dialog").getByText("This brick does not answer").waitFor();
+  await button("Cancel").click();
+  await leaver.getByRole("button", { name: "Settings" }).click();
+  await leaver.getByRole("button", { name: "Sign out" }).click();
+  await leaver.getByText("You are signed out in this browser").waitFor();
+  assert.equal(await leaver.evaluate("localStorage.length"), 0);
+  const links = page.getByRole("link", { name: "Continue at brick" });
+  await links.first().waitFor();
+  assert.equal(await links.count(), 3);
+  await links.first().click();
   await page.getByText("at brick 2").waitFor();
   assert.equal(page.url(), at(2, "/volumes/disk0"));
   assert.equal(await page.getByRole("heading", { name: "disk0" }).count(), 1);
+
+  cluster.restartBrick(1);
+  await leaver.getByRole("heading", { name: "Sign in" }).waitFor();
+  await cluster.waitFor("the session to end", async () => {
+    const { items } = await cluster.callApi("GET /v1/credentials");
+    return !items.some(({ name }) => name === "leaver");
+  });
+  await context.close();
 });
 
 test("a user signs in with a login link, and cross-site requests are refused", async () => {
@@ -443,6 +467,26 @@ test("a user signs in with a login link, and cross-site requests are refused", a
   await own.getByRole("heading", { name: "Sign in" }).waitFor();
   assert.equal(await postStatus(change), 401);
   await context.close();
+});
+
+test("the page's own brick is drained and removed, and the page leads to another one", async () => {
+  await page.goto(at(2, "/bricks"));
+  const choose = async (item: string) => {
+    await button("More for brick 2").click();
+    await button(item).click();
+  };
+  await choose("Drain");
+  await button("Drain").click();
+  await cluster.waitFor("the drain to end", async () => {
+    return (await cluster.tryEndisk("brick", "remove", "2", "--dry-run")).code === 0;
+  });
+  await choose("Remove");
+  await page.getByLabel("to confirm").fill("brick 2");
+  await button("Remove").click();
+  await page.getByRole("heading", { name: "Brick 2 was removed from the cluster" }).waitFor();
+  await page.getByRole("link", { name: "Continue at brick 3" }).click();
+  await button("Add brick").click();
+  await page.getByLabel("Address of the new machine").waitFor();
 });
 
 /** Posts a harmless change, and returns its status. fetch() cannot set the Host header. */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import type { Browser, Page } from "playwright-core";
@@ -20,6 +20,7 @@ const field = (label: string) => page.getByLabel(label, { exact: true });
 const refused = () => page.locator("[role=alert] .notice").waitFor();
 const hostNames = async () =>
   (await cluster.callApi("GET /v1/hosts")).items.map(({ name }) => name);
+const said = (text: string | RegExp) => page.getByRole("alert").getByText(text).waitFor();
 
 async function save(): Promise<void> {
   await press("Save");
@@ -197,4 +198,155 @@ test("a rotation of the secret shows the new recovery key", async () => {
   await press("Rotate");
   assert.notEqual(await shownKey(), first);
   assert.equal(await shownKey(), await keyNow());
+});
+
+test("a volume with the form's defaults is destroyed at once, and the audit log has its name", async () => {
+  await open("/create-volume");
+  await field("Name").fill("constructor");
+  await field("Size").fill("1,000");
+  await page.getByText("“1,000” is ambiguous: write 1000 or 1").waitFor();
+  await press("Create volume");
+  await field("Size").fill("1000");
+  await field("Unit").selectOption("GiB");
+  await press("Create volume");
+  await page.getByRole("link", { name: "Go to constructor" }).click();
+  await page.getByText("of 1000 GiB").waitFor();
+  await cluster.endisk("snapshot", "create", "first", "--volume", "constructor");
+  await assert.rejects(cluster.endisk("volume", "delete", "constructor", "--now"), /--with-snap/);
+  await press("More for constructor");
+  await press("Delete");
+  await page.getByLabel("Destroy the data at once").check();
+  await page
+    .getByRole("dialog")
+    .getByText(/snapshot.*first/i)
+    .waitFor();
+  await page.getByLabel("to confirm").fill("constructor");
+  await press("Delete");
+  await page.getByText("constructor is destroyed", { exact: true }).waitFor();
+  assert.deepEqual((await cluster.callApi("GET /v1/deleted-volumes")).items, []);
+  await open("/audit");
+  await field("Find entries").fill("OWNER constructor delete");
+  await page.keyboard.press("Enter");
+  await page.getByText("POST /v1/volumes,").first().waitFor({ state: "detached" });
+  assert.match(
+    await page.locator(".audit li").innerText(),
+    /POST \/v1\/volumes\/constructor\/delete/,
+  );
+  assert.match(await cluster.endisk("audit", "--find", "owner delete"), /volumes\/constructor\//);
+});
+
+test("refusals name the form's fields, and a quota reopens as it was typed", async () => {
+  await open("/notifications");
+  await press("Add receiver");
+  await field("Kind").selectOption("mail");
+  const mail = { Name: "ops", "Mail server": "127.0.0.1:25", Recipients: "ops" };
+  for (const [label, text] of Object.entries(mail)) await field(label).fill(text);
+  await press("Add");
+  await said(/^Recipients: "ops" is not a/);
+  await open("/projects");
+  await press("Create project");
+  await field("Name").fill("lab");
+  await field("Used, in GiB").fill("0.05");
+  await press("Create");
+  await press("More for lab");
+  await press("Change quotas");
+  assert.equal(await field("Used, in GiB").inputValue(), "0.05");
+  await press("Cancel");
+  await press("More for lab");
+  await press("Change limits and shares");
+  await field("IOPS").fill("0");
+  await press("Save");
+  await said("IOPS: 0 must be more than 0.");
+});
+
+test("each allowed host has its own commands, and a name is given to one host only", async () => {
+  await open("/hosts");
+  await press("Add host");
+  await field("Its name").fill("hr1");
+  await field("Its iSCSI name").fill("iqn.2026-11.example:hr2");
+  await press("Add host");
+  await said("host iqn.2026-11.example:hr1 is called hr1 already");
+  await open("/volumes/pay/attach");
+  await press("QEMU");
+  for (const host of ["hr1", "ex"]) {
+    await field("Host").selectOption({ label: host });
+    await page.getByText(`LIBISCSI_CHAP_USERNAME=${host} `).waitFor();
+    await page.getByText(`only MD5 for CHAP, which END refuses from ${host}.`).waitFor();
+  }
+  await open("/hosts");
+  await press("More for ex");
+  await press("New secret");
+  await press("QEMU");
+  await press("Create secret");
+  await press("Done");
+  const name = "iqn.2026-11.example:ex2";
+  assert.equal((await cluster.callApi("GET /v1/hosts/{name}", { name })).weakest, "md5");
+});
+
+test("a recovery file that was not saved is fetched again, downloaded and printed", async () => {
+  const address = join(cluster.folder, "safe");
+  mkdirSync(address);
+  const { recoveryFile } = await cluster.callApi("POST /v1/repositories", {
+    name: "safe",
+    address,
+  });
+  await open("/backups");
+  await page
+    .getByRole("row", { name: /^safe/ })
+    .getByRole("button", { name: "Confirm key" })
+    .click();
+  const [download] = await Promise.all([page.waitForEvent("download"), press("Download")]);
+  assert.equal(readFileSync(await download.path(), "utf8"), recoveryFile);
+  await page.evaluate("void (window.print = () => {})");
+  await press("Print");
+  await page.emulateMedia({ media: "print" });
+  assert.equal((await page.locator("body").innerText()).trim(), recoveryFile.trim());
+  await page.emulateMedia({ media: null });
+  await press("I have saved it");
+  await page
+    .getByLabel(/^Type the recovery key/)
+    .fill(/AGE-SECRET-KEY-1\w+/.exec(recoveryFile)![0]);
+  await press("Check the key");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+});
+
+test("owner sets a first password without being asked for an old one", async () => {
+  await press("Settings");
+  await press("Set password");
+  assert.equal(await field("Current password").count(), 0);
+  await field("New password").fill("correct horse battery");
+  await press("Set password");
+  await page.getByText("Your password is changed").waitFor();
+  await press("Settings");
+  await press("Change password");
+  await field("Current password").fill("not that one");
+  await field("New password").fill("another horse battery");
+  await press("Change password");
+  await said("Wrong user or password");
+});
+
+test("a fresh link works in the tab of a used one, and a new role reaches the open page", async () => {
+  const used = cluster.dashboardLink.replace("?as=owner", "");
+  const invitation = { role: "operator", project: "lab" } as const;
+  const [fresh] = (await cluster.callApi("POST /v1/login-links", invitation)).links;
+  for (const link of [used, fresh!]) {
+    await page.goto(link);
+    await page.getByRole("alert").locator(".notice").waitFor({ state: "detached" });
+    await field("Name").fill("ada");
+    await field("Password").fill("correct horse battery");
+    await press("Set password and sign in");
+    if (link === used) await said("link was used already");
+  }
+  await page.getByText("ada", { exact: true }).waitFor();
+  await cluster.endisk("volume", "move", "web", "--project", "lab");
+  await cluster.endisk("volume", "allow", "web", "iqn.2026-11.example:hr1");
+  await open("/volumes/web/attach");
+  await press("Other");
+  await page.getByRole("region", { name: "CHAP user" }).getByText("ITS-USER").waitFor();
+  await page.getByRole("link", { name: "Volumes" }).first().click();
+  const create = page.getByRole("link", { name: "Create volume" });
+  await create.waitFor();
+  await cluster.endisk("user", "set", "ada", "--role", "viewer");
+  await create.waitFor({ state: "detached" });
+  assert.equal(await page.getByText("stopped answering").count(), 0);
 });

@@ -19,6 +19,9 @@ import {
   desk,
   launchBrowser,
   movedParts,
+  narrowPhone,
+  overflowing,
+  painted,
   phone,
   startWorkMeter,
   visit,
@@ -96,9 +99,83 @@ for (const [name, view] of Object.entries({ desk, phone })) {
   });
 }
 
-/** A script that ends after two frames, when the page is painted and its effects have run. */
-const painted = `new Promise((resolve) =>
-  requestAnimationFrame(() => requestAnimationFrame(() => setTimeout(resolve))))`;
+test("names of the greatest length push nothing off a narrow phone", async () => {
+  const lengthened = (json: string) =>
+    json.replace(/"(postgres-main|media|lab|anna|offsite|billing|ops|terraform)"/g, (_all, name) =>
+      JSON.stringify(name.padEnd(63, "w")),
+    );
+  server.show(
+    JSON.parse(lengthened(JSON.stringify(sampleCluster())).replace(/"media\w+":/, '"media":')),
+  );
+  const { page, context } = await visit(browser, narrowPhone);
+  await page.route(/\/v1\/(?!live)/, async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, body: lengthened(await response.text()) });
+  });
+  const found: string[] = [];
+  for (const place of places) {
+    await page.goto(server.url + place.replace("postgres-main", "postgres-main".padEnd(63, "w")));
+    await isShown(page);
+    await page.locator(".loading, .pending-panel").first().waitFor({ state: "detached" });
+    found.push(...(await overflowing(page)).map((part) => `${place}: ${part}`));
+  }
+  assert.deepEqual(found, []);
+  await context.close();
+});
+
+test("odd addresses show that there is no such volume, and the search finds every page", async () => {
+  const { page, context, faults } = await visit(browser, desk);
+  for (const name of ["constructor", "50%"]) {
+    await page.goto(`${server.url}/volumes/${name}`);
+    await page.getByRole("heading", { name, exact: true }).waitFor();
+  }
+  for (const name of ["Users and tokens", "Audit log", "Notifications", "Projects"]) {
+    await page.keyboard.press("/");
+    await page.getByRole("combobox").fill(name.slice(0, 6));
+    await page.getByRole("option", { name, selected: true }).click();
+    await page.getByRole("heading", { name, level: 1 }).waitFor();
+  }
+  assert.deepEqual(faults.texts, []);
+  await context.close();
+});
+
+test("a switch that a refusal advises is offered, and sent only once it is ticked", async () => {
+  const { page, context } = await visit(browser, desk);
+  const forced: unknown[] = [];
+  await page.route("**/v1/volumes/*/rename", (route) => {
+    if (!isChange(route.request())) return route.fallback();
+    forced.push(route.request().postDataJSON().force);
+    const error = { code: "conflict", message: "a host is away; use --force", switches: ["force"] };
+    return route.fulfill({ status: 409, json: { error } });
+  });
+  const cluster = sampleCluster();
+  cluster.live.volumes.media = { ...cluster.live.volumes.media!, connected: [] };
+  server.show(cluster);
+  await page.goto(`${server.url}/volumes/media`);
+  await page.getByRole("button", { name: "More for media" }).click();
+  await page.getByRole("button", { name: "Rename" }).click();
+  for (const isTicked of [false, true]) {
+    if (isTicked) await page.getByLabel("Force").check();
+    await page.getByRole("button", { name: "Rename" }).click();
+    await page.getByText("A host is away; use “Force”.").waitFor();
+  }
+  assert.deepEqual(forced, [false, true]);
+  await context.close();
+});
+
+test("a mirror's rate and RPO stay in view when its mode changes", async () => {
+  const { page, context } = await visit(browser, desk);
+  await page.goto(`${server.url}/mirrors`);
+  await page.getByRole("row", { name: "Primary" }).getByRole("button").first().click();
+  await page.getByRole("button", { name: "Change" }).click();
+  const shown = () => Promise.all(["Rate", "RPO"].map((it) => page.getByLabel(it).inputValue()));
+  const before = await shown();
+  assert.notDeepEqual(before, ["", ""]);
+  await page.getByLabel("Mode").selectOption("local-sync");
+  await page.getByText("queued or on their way").waitFor();
+  assert.deepEqual(await shown(), before);
+  await context.close();
+});
 
 test("no page shifts on a phone, whichever of its lists arrives first", async () => {
   const { page, context } = await visit(browser, phone);

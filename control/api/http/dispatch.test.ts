@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import type { Admin } from "../admin/admin.ts";
+import { Refusal } from "../admin/refusal.ts";
 import { route } from "../admin/route.ts";
 import { carryOut, findRoute, type HttpAnswer } from "./dispatch.ts";
 
@@ -22,6 +23,13 @@ const routes = {
     ...echo,
     input: z.object({ name: z.string().max(20), colour: z.string(), secret: z.int().optional() }),
     act: async (_admin, got) => ({ got }),
+  }),
+  "GET /v1/loss": route({
+    ...echo,
+    input: z.object({ acceptLoss: z.boolean().default(false), now: z.boolean().optional() }),
+    act: async () => {
+      throw new Refusal("conflict", "use --accept-loss or --peer, or `endisk prune --now`");
+    },
   }),
 };
 
@@ -45,7 +53,10 @@ test("fields come from the path, the query of a GET and the body of a POST", asy
   assert.deepEqual((await ask("GET", "/v1/things?all=true")).body, {
     got: { limit: 5, all: true },
   });
-  assert.match(await fault("GET", "/v1/things?limit=7x"), /^400 invalid: limit "7x" must be a number/);
+  assert.match(
+    await fault("GET", "/v1/things?limit=7x"),
+    /^400 invalid: limit "7x" must be a number/,
+  );
   const painted = await ask("POST", "/v1/things/a%2Fb/paint", '{"colour": "red"}');
   assert.deepEqual(painted.body, { got: { name: "a/b", colour: "red" } });
   assert.equal(
@@ -88,4 +99,14 @@ test("a validation error shows the invalid field and its value, unless it is a s
 
 test("a field that a query has twice is refused", async () => {
   assert.match(await fault("GET", "/v1/things?limit=1&all=true&limit=2"), /"limit" is repeated/);
+});
+
+test("an error lists its invalid fields, and the route's switches that it advises", async () => {
+  const wrongValues = [
+    { field: "name", text: `"${"x".repeat(21)}" must have at most 20 characters` },
+  ];
+  const long = await ask("POST", `/v1/things/${"x".repeat(21)}/paint`, '{"colour": "red"}');
+  assert.partialDeepStrictEqual(long.body, { error: { wrongValues } });
+  const { error } = (await ask("GET", "/v1/loss")).body as { error: { switches: string[] } };
+  assert.deepEqual(error.switches, ["acceptLoss"]);
 });

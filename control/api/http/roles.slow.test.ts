@@ -7,6 +7,7 @@ import { type BrickStats, brickStatsMessage } from "../../node/brick-stats.ts";
 import { red, SnapshotScene } from "../../state/testing/snapshot-scene.ts";
 import { secretHash } from "../accounts/secrets.ts";
 import { listenApiFront } from "../api-front-io.ts";
+import { auditText } from "../audit/audit-text.ts";
 import { recordedTexts } from "../audit/audited.ts";
 import { type Api, apiOver, type RouteName, replyIn } from "../client/api-call.ts";
 import { StubNode } from "../testing/stub-node.ts";
@@ -282,6 +283,18 @@ test("the audit log says who did what, and neither it nor a refusal shows a secr
   assert.deepEqual(
     stub.audited,
     expected.map((entry) => ({ ...entry, from: "127.0.0.1" })),
+  );
+});
+
+test("the audit log names what a refused call was about, but no unknown name", async (t) => {
+  const scene = new SnapshotScene();
+  const { stub, as } = await serve(t, new StubNode(scene.state));
+  for (const name of ["red", red, "a-pasted-secret"]) {
+    await as("viewer")("POST /v1/volumes/{name}/delete", { name });
+  }
+  assert.deepEqual(
+    stub.audited.map((draft) => auditText({ id: "", at: "", brick: 1, ...draft })),
+    ["red", "red", "(unknown)"].map((name) => `POST /v1/volumes/${name}/delete`),
   );
 });
 

@@ -39,9 +39,8 @@ export function App() {
   const ask = async () => {
     await endLeftSession();
     const reply = await api("GET /v1/session");
-    const isSilent = !reply.ok && reply.fault.code === "unavailable";
     // An open dashboard stays, and says itself that its brick is lost.
-    setAnswer((old) => (old !== null && isSilent ? old : reply));
+    setAnswer((old) => (isSilent(reply) && (old?.ok || isSilent(old)) ? old : reply));
   };
   useEffect(() => void ask(), []);
   const code = answer === null || answer.ok ? "" : answer.fault.code;
@@ -63,6 +62,9 @@ export function App() {
   };
   return html`<${Dashboard} session=${answer.value} onDoubt=${ask} onSignOut=${onSignOut} />`;
 }
+
+const isSilent = (reply: AdminReply<Session> | null) =>
+  reply?.ok === false && reply.fault.code === "unavailable";
 
 function noDashboard(why: string) {
   return html`<main class="first"><h1 class="unseen">END</h1>

@@ -33,7 +33,8 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
   const row = ({ name, role, project, validUntil }: ApiToken) => {
     const items = [{ text: "Remove", isDanger: true, act: () => remove(name) }];
     const end = validUntil === undefined ? "Never" : dayText(new Date(validUntil), now);
-    return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role, project)}</td><td>${end}</td>
+    return html`<tr key=${name}><th scope="row">${name}</th>
+      <td data-head="Role">${roleText(role, project)}</td><td data-head="Expires">${end}</td>
       <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };
   return html`<section class="panel">
@@ -43,7 +44,7 @@ export function ApiTokens({ tokens, onChange }: ApiTokensProps) {
     ${whenLoaded(tokens, (list) =>
       list.length === 0
         ? html`<p class="soft pad">With a token, a program can do over HTTP what you do here.</p>`
-        : html`<table class="table access">
+        : html`<table class="table access cards">
             <thead><tr><th scope="col">Name</th><th scope="col">Role</th><th scope="col">Expires</th><td></td></tr></thead>
             <tbody>${list.map(row)}</tbody></table>`,
     )}

@@ -26,7 +26,7 @@ export function Credentials({ version, onChange }: { version: string; onChange: 
     const { id, madeBy = "the command line", from, validUntil } = credential;
     const items = [{ text: "Revoke", isDanger: true, act: () => revoke(credential) }];
     return html`<tr key=${id}><th scope="row">${capital(titleOf(credential))}</th>
-      <td>${from ?? madeBy}</td><td>${exactText(new Date(validUntil!), now)}</td>
+      <td data-head="From">${from ?? madeBy}</td><td data-head="Expires">${exactText(new Date(validUntil!), now)}</td>
       <td><${Menu} isSmall label=${`More for ${titleOf(credential)}`} items=${items} /></td></tr>`;
   };
   return html`<section class="panel"><header><h2>Sessions, login links and join tokens</h2></header>
@@ -34,7 +34,7 @@ export function Credentials({ version, onChange }: { version: string; onChange: 
       const shown = all.filter(({ kind }) => kind !== "API token");
       return shown.length === 0
         ? html`<p class="soft pad">There are none.</p>`
-        : html`<table class="table access">
+        : html`<table class="table access cards">
             <thead><tr><th scope="col">What</th><th scope="col">From</th><th scope="col">Expires</th><td></td></tr></thead>
             <tbody>${shown.map(row)}</tbody></table>`;
     })}

@@ -38,8 +38,8 @@ export function Users({ users, onChange }: UsersProps) {
       { text: "Reset password", act: () => setForgetful(name) },
       { text: "Remove", isDanger: true, act: () => remove(name) },
     ];
-    return html`<tr key=${name}><th scope="row">${name}</th><td>${roleText(role, project)}</td>
-      <td>${dateTimeText(new Date(createdAt), now)}</td>
+    return html`<tr key=${name}><th scope="row">${name}</th><td data-head="Role">${roleText(role, project)}</td>
+      <td data-head="Added">${dateTimeText(new Date(createdAt), now)}</td>
       <td>${isAdmin && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td></tr>`;
   };
   return html`<section class="panel">
@@ -48,7 +48,7 @@ export function Users({ users, onChange }: UsersProps) {
     </header>
     ${whenLoaded(
       users,
-      (list) => html`<table class="table access">
+      (list) => html`<table class="table access cards">
         <thead><tr><th scope="col">Name</th><th scope="col">Role</th><th scope="col">Added</th><td></td></tr></thead>
         <tbody>${list.map(row)}</tbody></table>`,
     )}

@@ -69,14 +69,14 @@ function mirrorTable(mirrors: readonly Mirror[], ask: ((asked: Asked) => void) |
     ];
     return html`<tr key=${id}>
       <th scope="row">${name}<small>${firstOf(volumes, 3)}</small></th>
-      <td>${capital(role)}<small>${settings.mode} ${role === "secondary" ? "from" : "to"} ${site}</small></td>
-      <td>${stateCell(mirror)}</td>
-      <td>${lagSeconds === undefined ? "–" : spanText(lagSeconds)}<small>At risk: ${atRisk}</small></td>
-      <td>${linkCell(mirror)}</td>
+      <td data-head="This site">${capital(role)}<small>${settings.mode} ${role === "secondary" ? "from" : "to"} ${site}</small></td>
+      <td data-head="State">${stateCell(mirror)}</td>
+      <td data-head="Lag">${lagSeconds === undefined ? "–" : spanText(lagSeconds)}<small>At risk: ${atRisk}</small></td>
+      <td data-head="Link">${linkCell(mirror)}</td>
       <td>${ask !== null && html`<${Menu} isSmall label=${`More for ${name}`} items=${items} />`}</td>
     </tr>`;
   };
-  return html`<section class="panel"><table class="table mirrors">
+  return html`<section class="panel"><table class="table mirrors cards">
     <thead><tr>${["Mirror", "This site", "State", "Lag", "Link"].map((head) => html`<th scope="col">${head}</th>`)}
       <td></td></tr></thead>
     <tbody>${mirrors.map(row)}</tbody></table></section>`;

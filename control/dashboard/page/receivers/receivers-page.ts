@@ -35,8 +35,8 @@ export function ReceiversPage() {
       { text: "Remove", isDanger: true, act: () => show({ verb: "remove", name }) },
     ];
     return html`<tr key=${name}><th scope="row">${name}</th>
-      <td>${kindTexts[kind]}${mail && ` to ${mail.to.join(", ")}`}</td>
-      <td>${fault ? [tag("warning", "Failing"), " ", withCode(sentence(fault))] : (problemMark(receiver) ?? "No failures")}</td>
+      <td data-head="Kind">${kindTexts[kind]}${mail && ` to ${mail.to.join(", ")}`}</td>
+      <td data-head="Delivery">${fault ? [tag("warning", "Failing"), " ", withCode(sentence(fault))] : (problemMark(receiver) ?? "No failures")}</td>
       <td><${Menu} isSmall label=${`More for ${name}`} items=${items} /></td></tr>`;
   };
   const question = ({ verb, name }: { verb: "test" | "remove"; name: string }) =>
@@ -57,7 +57,7 @@ export function ReceiversPage() {
     <section class="panel">${whenLoaded(receivers, (list) =>
       list.length === 0
         ? html`<p class="soft pad">Nobody is told of problems yet.</p>`
-        : html`<table class="table access">
+        : html`<table class="table access cards">
             <thead><tr><th scope="col">Name</th><th scope="col">Kind</th><th scope="col">Delivery</th><td></td></tr></thead>
             <tbody>${list.map(row)}</tbody></table>`,
     )}</section>

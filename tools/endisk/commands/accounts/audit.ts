@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { printable } from "../../../../brick/printable.ts";
-import type { ShownAuditEntry } from "../../../../control/api/resources/audit-resources.ts";
+import { auditText } from "../../../../control/api/audit/audit-text.ts";
+import type { AuditEntry } from "../../../../control/api/resources/audit-resources.ts";
 import { timeOf } from "../../../../control/api/resources/fields.ts";
 import { timeText } from "../../command-line/health-text.ts";
 import { parseOptional } from "../../command-line/options.ts";
@@ -39,13 +40,13 @@ export function addAudit(endisk: Command): void {
     });
 }
 
-function auditLine(entry: ShownAuditEntry): string {
-  const { at, outcome, who = "a stranger", from, text, count, firstAt } = entry;
+function auditLine(entry: AuditEntry): string {
+  const { at, outcome, who = "a stranger", from, count, firstAt } = entry;
   const parts = [
     timeText(at),
     outcome.padEnd(9),
     from === undefined ? who : `${who} from ${from}`,
-    text,
+    auditText(entry),
     count && `(${count} more since ${timeText(firstAt)})`,
   ];
   // Callers chose some of this text, so it must not forge lines or steer the terminal.
