@@ -99,7 +99,7 @@ export function VolumePast({ volume, children }: VolumePastProps) {
             ${list.length > 1 && mayChange && html`<button class="button small" onClick=${() => ask("several")}>Delete several</button>`}
             ${list.length > rows && html`<button class="button small" onClick=${() => setRows(rows + 50)}>Show more</button>`}</span></footer>`
       }
-    </section><div class="stack"><${VolumeBackups} volume=${name} version=${version} />${children}</div></div>
+    </section><div class="stack">${children}<${VolumeBackups} volume=${name} version=${version} /></div></div>
     ${asked === "snapshot" && html`<${TakeSnapshot} volume=${name} onClose=${onClose} />`}
     ${asked === "several" && html`<${DeleteSnapshots} snapshots=${list} onClose=${onClose} />`}
     ${asked === "rules" && html`<${ChangeRules} volume=${name} schedule=${schedule} journal=${journal} onClose=${onClose} />`}
