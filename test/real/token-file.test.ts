@@ -189,8 +189,8 @@ job show ${"0".repeat(32)} => there is no job
 claim manifest shop => no volume
 claim undelete shop => no deleted|no volume
 claim restore shop => no backup
-backup delete BACKUP
-backup lock BACKUP --until 1h => no backup
+backup lock BACKUP --until 7d
+backup delete BACKUP => is locked
 repository forget usb
 site token --out @bern.token
 site add oslo --token-file @oslo.token

@@ -87,7 +87,7 @@ async function endMount(deps: ClusterDeps, folder: string, id: string) {
 
 function requireRoot(): void {
   if (process.geteuid?.() === 0) return;
-  const advice = "use sudo, with --preserve-env=ENDISK_TOKEN_FILE if you have a token";
+  const advice = "use sudo, with --preserve-env=ENDISK_API_TOKEN_FILE if you have a token";
   throw new CommandError(exitCode.refused, `only root can mount and unmount: ${advice}`);
 }
 
