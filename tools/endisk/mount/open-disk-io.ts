@@ -90,10 +90,11 @@ async function openArea(opening: Opening, name: string, extents: Extent[]): Prom
     opening.starts.set(overlayOf(opening, name), extents[0]!.offsetBytes);
     parts.push({ ...part, image });
   } else if (isWhole && tags.PTTYPE && !tags.TYPE) {
-    parts.push({ ...part, image });
-    const args = ["--show", "--raw", "--noheadings", "-o", partxColumns, image];
-    const { stdout } = await run(opening, "partx", args);
-    await openAreas(opening, partitionsIn(stdout, disk.sizeBytes));
+    const args = ["--raw", "--noheadings", "-o", partxColumns, "-", image];
+    const areas = partitionsIn((await run(opening, "partx", args)).stdout, disk.sizeBytes);
+    const fault = "its partition table is empty or damaged";
+    parts.push({ ...part, image, ...(areas.length === 0 && { fault }) });
+    await openAreas(opening, areas);
   } else {
     const folder = isWhole ? opening.folder : join(opening.folder, name);
     const fault = await mountFileSystem(opening, tags, overlayOf(opening, name), folder);
