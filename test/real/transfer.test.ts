@@ -110,8 +110,9 @@ test("an image goes in and out, and stays identical and sparse", async () => {
 });
 
 test("an OVA becomes a volume for each disk, or none at all", async () => {
+  await importAs("streamed", "source.raw");
   const stream = ["--format", "vmdk-stream", "--data", cluster.data];
-  const said = await run(endiskPath, "volume", "export", "to-qcow2", at("s.vmdk"), ...stream);
+  const said = await run(endiskPath, "volume", "export", "streamed", at("s.vmdk"), ...stream);
   const lines = said.match(/^(?:export|check): .* of 4[.\d]*MiB \(\d+ %\)/gm) ?? [];
   assert.ok(lines.length >= 2 && lines.length <= 10, said);
   const disks = { "a.vmdk": fs.readFileSync(at("s.vmdk")), "b.img": Buffer.alloc(MiB, "two") };
@@ -132,6 +133,15 @@ test("an OVA becomes a volume for each disk, or none at all", async () => {
   await run("qemu-img", "compare", "-f", "raw", at("source.raw"), cluster.url(1, "vm-1"));
   const second = await cluster.callApi("GET /v1/volumes/{name}", { name: "vm-2" });
   assert.equal(second.sizeBytes, MiB);
+});
+
+test("data between holes of many GiB go in and out at their places", async () => {
+  const places = ["-P 1 20G 64k", "-P 2 50G 4k", "-P 3 51G 1M"];
+  await run("qemu-img", "create", "-f", "qcow2", at("thin.qcow2"), "100G");
+  await run("qemu-io", ...places.flatMap((it) => ["-c", `write ${it}`]), at("thin.qcow2"));
+  await importAs("thin", "thin.qcow2");
+  assert.equal((await exportTo("thin", "thin-out.qcow2", "qcow2")).sizeBytes, 100 * 2 ** 30);
+  await run("qemu-img", "compare", at("thin.qcow2"), at("thin-out.qcow2"));
 });
 
 test("QEMU opens a volume of 1 PiB, and writes its last sector", async () => {

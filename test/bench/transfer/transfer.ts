@@ -58,8 +58,8 @@ const groups: Record<string, (scene: Scene) => Promise<void>> = {
   async backup({ time, endisk, at }) {
     await time("full backup", () => endisk("backup create disk"));
     const [{ id }] = JSON.parse(await endisk("backup list --json")).items;
-    const restore = `backup restore ${id} --recovery-file ${at("recovery.txt")}`;
-    await time("restore to a file", () => endisk(`${restore} --to ${at("restored.raw")}`));
+    const toFile = ["--recovery-file", at("recovery.txt"), "--to", at("restored.raw")];
+    await time("restore to a file", () => run(endiskPath, "backup", "restore", id, ...toFile));
     await run("cmp", at("disk.raw"), at("restored.raw"));
     fs.rmSync(at("restored.raw"));
     // The bricks have the chunks of `disk` already, but none of an encrypted volume.

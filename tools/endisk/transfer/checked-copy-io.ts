@@ -1,13 +1,24 @@
+import { GiB } from "../../../brick/sizes.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { piecesOf, unionOf } from "./data-ranges.ts";
+import { longHoles, piecesOf, unionOf } from "./data-ranges.ts";
 import { openDrive, readBytesMax, relayDrive } from "./drive-reader-io.ts";
-import { type Drive, type DriveMap, mapDrive, type QemuDeps, runQemu } from "./qemu-img-io.ts";
+import {
+  type Drive,
+  type DriveMap,
+  mapDrive,
+  nameOf,
+  type QemuDeps,
+  runQemu,
+} from "./qemu-img-io.ts";
 
 /**
  * A copy is compared with its source before a command succeeds. `qemu-img compare` asks a volume
  * for its holes at every step, which for a VMDK is 64 KiB: 7 s for each empty GiB. So END maps both
  * disks once, and reads only the pieces that may have data.
  */
+
+const longHoleBytesMin = 8 * GiB;
+const longHolesMax = 256;
 
 export interface MappedDrive {
   readonly drive: Drive;
@@ -79,18 +90,40 @@ async function convert(
   args: readonly string[],
 ) {
   await using relay = source.sandbox && (await relayDrive(deps, source, source.sandbox));
-  const drive = relay?.drive ?? source;
-  await runQemu(deps, "qemu-img convert", { drive, args: ["-p", ...args] }, (line) => {
-    const percent = /[\d.]+(?=\/100%)/.exec(line)?.[0];
-    // QEMU counts only what has data.
-    if (percent)
-      deps.progress?.(Math.floor((Number(percent) / 100) * map.dataBytes), map.dataBytes);
-  }).catch((error: Error) => {
+  const [drive, ...rest] = partsOf(relay?.drive ?? source, map);
+  await runQemu(
+    deps,
+    "qemu-img convert",
+    { drive, args: [...rest.map(nameOf), "-p", ...args] },
+    (line) => {
+      const percent = /[\d.]+(?=\/100%)/.exec(line)?.[0];
+      // QEMU counts only what has data.
+      if (percent)
+        deps.progress?.(Math.floor((Number(percent) / 100) * map.dataBytes), map.dataBytes);
+    },
+  ).catch((error: Error) => {
     // `qemu-nbd` hangs up at its first failed read, so the offsets in the error are wrong.
     if (!relay || !/error while reading/.test(error.message)) throw error;
     const message = `the image cannot be read to its end: it is damaged, its disk is faulty, or qemu-nbd was killed; copy the image again`;
     throw new CommandError(exitCode.failed, message);
   });
+}
+
+/**
+ * `qemu-img convert` asks twice about every 2 GiB of a hole, which takes 0.4 s for each TiB of a
+ * volume. It can join several sources, so drives of zeros stand in for the long holes.
+ */
+function partsOf(drive: Drive, { ranges, sizeBytes }: DriveMap): [Drive, ...Drive[]] {
+  const holes = longHoles(ranges, sizeBytes, longHoleBytesMin, longHolesMax);
+  if (holes.length === 0) return [drive];
+  const { sandbox, connection, ...options } = drive;
+  const first = { driver: "raw", size: holes[0]![0], file: { ...options, "node-name": "whole" } };
+  const rest = holes.flatMap(([start, offset], at) => {
+    const size = (holes[at + 1]?.[0] ?? sizeBytes) - offset;
+    const hole = { driver: "null-co", size: offset - start, "read-zeroes": true };
+    return size === 0 ? [hole] : [hole, { driver: "raw", offset, size, file: "whole" }];
+  });
+  return [{ ...first, ...(sandbox && { sandbox }), ...(connection && { connection }) }, ...rest];
 }
 
 function difference(offsetBytes: number): CommandError {

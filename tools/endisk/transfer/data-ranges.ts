@@ -23,6 +23,21 @@ export function unionOf(a: readonly Range[], b: readonly Range[]): Range[] {
   return union;
 }
 
+/** The longest holes of at least `bytesMin`, in order. None begins at the disk's first grain. */
+export function longHoles(
+  ranges: readonly Range[],
+  sizeBytes: number,
+  bytesMin: number,
+  countMax: number,
+): Range[] {
+  return [0, ...ranges.map(([, end]) => end)]
+    .map((start, at): Range => [start || grainBytes, ranges[at]?.[0] ?? sizeBytes])
+    .filter(([start, end]) => end - start >= bytesMin)
+    .sort((a, b) => b[1] - b[0] - (a[1] - a[0]))
+    .slice(0, countMax)
+    .sort(([a], [b]) => a - b);
+}
+
 /** Cuts the ranges below `endBytes` into pieces. `share` is 1 with the last piece. */
 export function* piecesOf(ranges: readonly Range[], endBytes: number, pieceBytes: number) {
   const within = ranges.map(([start, end]): Range => [start, Math.min(end, endBytes)]);
