@@ -6,8 +6,8 @@ import type { StoredObject } from "./store/backup-store.ts";
 /**
  * A backup's name tells neither its volume nor its time, so most operations need all records. In S3
  * each would be a request. A record never changes, so the brick keeps a copy beside its index of
- * blocks (known-blocks.ts). The store's listing still decides which backups exist, and a copy counts
- * only while the object has the size and date that it had.
+ * blocks (known-blocks.ts). The store's listing still decides which backups exist, and a copy
+ * counts only while the object has the size and date that it had.
  *
  *     "r" name of a backup -> tag[16], its record, encrypted for that name, size and date
  */

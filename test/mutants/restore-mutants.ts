@@ -5,6 +5,29 @@ const ownData =
 
 /** Bugs around restores. Most show zeros or old data in the new volume. */
 export const restoreMutants: readonly Mutant[] = [
+  ...inFile("test/sim/backups/mounts.test.ts", [
+    {
+      name: "a project reads any backup whose id it knows",
+      file: "control/api/mounts/mounts.ts",
+      text: "if (!mayRead(admin, found)) noMount(id);",
+      instead: "",
+      scenario: "a project mounts its own past, and neither another's nor a repository by name",
+    },
+    {
+      name: "a project reads any mount's clone",
+      file: "control/api/mounts/mounts.ts",
+      text: "if (project === undefined) return clone;",
+      instead: "return clone;",
+      scenario: "a project mounts its own past, and neither another's nor a repository by name",
+    },
+    {
+      name: "the end of a mount destroys any volume",
+      file: "control/api/mounts/mounts.ts",
+      text: " || !isMountClone(clone)",
+      instead: "",
+      scenario: "the leader removes the clone of a mount that is not renewed, and no other",
+    },
+  ]),
   ...inFile("test/sim/backups/restore.test.ts", [
     {
       name: "backed up data are written over those of hosts",

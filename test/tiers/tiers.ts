@@ -208,6 +208,8 @@ export const tiers: readonly Tier[] = [
       mmdebstrap: "/usr/bin/mmdebstrap",
       "systemd-container": "/usr/bin/systemd-nspawn",
       nftables: "/usr/sbin/nft",
+      lvm2: "/usr/sbin/lvm",
+      fdisk: "/usr/sbin/sfdisk",
       xfsprogs: "/usr/sbin/mkfs.xfs",
       "btrfs-progs": "/usr/sbin/mkfs.btrfs",
       iproute2: "/usr/bin/ip",

@@ -34,7 +34,7 @@ test("the HTTP API can do whatever the command line can", () => {
   );
 });
 
-/** These also change their own machine. They replace a token only with --replace, or end a mount. */
+/** These also change their own machine. A token goes only with --replace; a mount is no loss. */
 const withoutDryRun = ["proxmox add", "proxmox token", "unmount"];
 
 test("every command that can delete or replace something has --dry-run", () => {

@@ -106,6 +106,7 @@ test("the leader removes the clone of a mount that is not renewed, and no other"
   ];
   await cluster.api("POST /v1/volumes/{name}/allow", { name: opened.id, to: "everyone" });
   await cluster.api(end, { id: opened.id });
+  await cluster.api("POST /v1/volumes/{name}/deny", { name: volume, to: "everyone" });
   await cluster.api(end, { id: cluster.disk.record.uuid });
   assert.deepEqual(new MountLeases().deletionsDue(cluster.state, 100 * mountLeaseMs), []);
   await cluster.run(mountLeaseMs - 10 * second);

@@ -24,6 +24,7 @@ export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
   "brick drain": ["--cancel exclude --wait"],
   "certificate show": ["--pem exclude --json"],
   "host add": ["--weakest exclude --no-auth"],
+  mount: ["--snapshot --at exclude --backup", "--snapshot exclude --from"],
   "notify add": [
     "--format need --webhook-file",
     "--to --from --tls --user --password-file --helo need --smtp",
