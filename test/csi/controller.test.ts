@@ -141,7 +141,7 @@ describe("CreateVolume", () => {
       [{ code: "3+3" }, /code "3\+3" must be/],
       [{ deviceClass: "nvme" }, /there is no class nvme/],
       [{ iops: "5" }, /below the lowest limit/],
-      [{ bandwidth: "fast" }, /is not a size/],
+      [{ bandwidth: "fast" }, /is not a rate/],
       [{ encrypt: "true", compress: "true" }, /encrypted/],
       [{ code: "2+1", copies: "3" }, /leave the copies out/],
     ] as const;

@@ -92,7 +92,7 @@ test("an invalid argument gives exit code 2, and a message that says what is val
     [["up", "--portal", "127.0.0.1:3280"], /overlap/],
     [["brick"], /--data DIR is missing/],
     [["brick", "--data", "/nonexistent"], /holds no brick: if it had one, mount its disk/],
-    [["cluster", "set", "--lost-after", "1.5h"], /write a whole number above 0/],
+    [["cluster", "set", "--lost-after", "soon"], /is not a duration: write a number/],
     [
       ["brick", "--data", "/nonexistent", "--listen", "0.0.0.0:1"],
       /name the one that other machine/,

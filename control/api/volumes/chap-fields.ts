@@ -11,10 +11,10 @@ import { makeChapSecret, sealedChap, chapSecret as secret } from "../chap-secret
 /** What the routes that add a host share: its name, and its CHAP credentials. */
 
 /** Accepts upper case, as the command line does, because iSCSI names are case-insensitive. */
-export const hostName = z.preprocess(
-  (given) => (typeof given === "string" ? (canonicalName(given.trim()) ?? given) : given),
-  initiatorName,
-);
+export const hostName = z
+  .string()
+  .overwrite((given) => canonicalName(given.trim()) ?? given)
+  .check(...(initiatorName.def.checks as z.core.$ZodCheck<string>[]));
 
 export const chapField = z.object({
   user: chapUser.optional().meta({ description: "absent: the host's iSCSI name" }),
