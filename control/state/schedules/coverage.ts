@@ -27,7 +27,7 @@ export function schedulesCovering(state: ClusterState, volume: VolumeRecord) {
   return { snapshots: covering.filter(({ backup }) => !backup), backups };
 }
 
-export function covers(schedule: Schedule, volume: VolumeRecord): boolean {
+function covers(schedule: Schedule, volume: VolumeRecord): boolean {
   return schedule.selector
     ? selects(schedule.selector, volume)
     : schedule.uuids.includes(volume.uuid);

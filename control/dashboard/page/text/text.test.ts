@@ -46,7 +46,7 @@ test("times in the last hour are relative, and older ones have a day and a time"
   assert.equal(text(23, 17, 20), "Yesterday, 17:20");
   assert.equal(text(22, 11, 48), "Tue, 11:48");
   assert.equal(text(2, 9, 0), "2 Dec, 09:00");
-  assert.equal(dayText(new Date(2026, 11, 25), now), "25 Dec");
+  assert.equal(dayText(new Date(2026, 11, 25), now), "Tomorrow");
   assert.equal(dayText(new Date(2027, 11, 24), now), "24 Dec 2027");
   assert.equal(isoText(now), "2026-12-24 10:47:00");
 });
