@@ -15,9 +15,9 @@ import { masterKeyFileName } from "../keys/key-files-io.ts";
 import { sealedKeysFileName } from "../keys/sealed-keys.ts";
 import { copyChecked, type MappedDrive, mapped } from "./checked-copy-io.ts";
 import { type Destination, subformats } from "./destination-options.ts";
-import { driverOf } from "./image-checks.ts";
+import { driverOf, type ImageFormat } from "./image-checks.ts";
 import { heldPath, namelessFile, openUnused } from "./local-disk-io.ts";
-import { imageDrive, type QemuDeps, requireQemuImg } from "./qemu-img-io.ts";
+import { type Drive, imageDrive, type QemuDeps, requireQemuImg } from "./qemu-img-io.ts";
 import {
   flushToDisk,
   type RawTarget,
@@ -178,12 +178,26 @@ async function writeDevice(deps: Deps, disk: OutgoingDisk, path: string): Promis
   }
   if (disk.source === undefined) await writeChecked(file, { path, isNew: false }, disk.writeRaw);
   else {
-    const drive = imageDrive(heldPath(file), "raw");
+    const drive = writtenDrive(heldPath(file), "raw");
     const args = ["-n", "-O", "raw", heldPath(file)];
     await copyChecked(deps, disk.source, { drive, args, flush: () => flushToDisk(file) });
   }
   const layout = layoutOf(await readAt(file, 0, layoutBytes));
   for (const fault of layoutFaults(layout, sizeBytes, sectorBytes)) deps.note(fault);
+}
+
+/**
+ * A copy is read back past the page cache where its file system allows that. Filling the cache took
+ * four times the CPU time, and would evict what the bricks of this machine have there.
+ */
+function writtenDrive(path: string, format: ImageFormat): Drive {
+  const drive = imageDrive(path, format);
+  try {
+    fs.closeSync(fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECT));
+    return { ...drive, file: { filename: path, cache: { direct: true } } };
+  } catch {
+    return drive;
+  }
 }
 
 async function writeInPlace(disk: OutgoingDisk, path: string, isNew: boolean): Promise<void> {
@@ -214,7 +228,7 @@ async function writeImage(deps: Deps, disk: OutgoingDisk, to: Destination): Prom
       const exactly = format === "vhd" ? ["-o", "force_size=on"] : [];
       const variant = to.subformat ? ["-o", subformats[to.subformat].options] : [];
       const args = ["-O", driverOf(format), ...exactly, ...variant, unfinished];
-      const drive = imageDrive(unfinished, format);
+      const drive = writtenDrive(unfinished, format);
       await copyChecked(deps, source, { drive, args, flush: () => flushToDisk(file) });
     }
     if (to.overwrite) await checkDestination(to);
