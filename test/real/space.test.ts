@@ -39,7 +39,7 @@ test("the commands of the guide to space print what it shows", async (t) => {
     }
     return outputs;
   };
-  const shown = /^ {4}volume {2}own data[^]*?headers.*\n/m.exec(guide)![0].replace(/^ {4}/gm, "");
+  const shown = /^ {4}volume {2}own data.*?headers.*?\n/ms.exec(guide)![0].replace(/^ {4}/gm, "");
   const isCounted = async () => (await cluster.callApi("GET /v1/space")).count === "current";
   await cluster.waitFor("a count", isCounted);
   assert.deepEqual(await run("What holds the space"), [shown]);
@@ -51,7 +51,7 @@ test("the commands of the guide to space print what it shows", async (t) => {
   const address = join(cluster.folder, "usb");
   mkdirSync(address);
   await cluster.callApi("POST /v1/repositories", { name: "usb", address });
-  await cluster.endisk("backup", "create", "disk0", "--wait");
+  await cluster.endisk("backup", "create", "disk0");
   const files = readdirSync(address, { recursive: true, withFileTypes: true });
   const sizes = files
     .filter((it) => it.isFile())
