@@ -39,6 +39,7 @@ const places = [
   "/hosts",
   "/backups",
   "/mirrors",
+  "/space",
   "/events",
   "/projects",
   "/access",

@@ -181,6 +181,7 @@ export async function scheduleViews(admin: Admin, names: readonly string[]): Pro
 /** The journals of these volumes, or all journals if none is named. */
 export async function journalViews(admin: Admin, names: readonly string[]): Promise<Journal[]> {
   const wanted = await uuidsOf(admin, names);
+  if (Object.keys(admin.state.journals).length === 0) return [];
   const bytes = await historyBytes(admin);
   const { state } = admin;
   return Object.entries(state.journals)

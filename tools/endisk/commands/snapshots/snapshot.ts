@@ -133,12 +133,11 @@ async function list(
   if (options.journals) {
     return askAndPrint(options, "GET /v1/journals", filter, ({ items }) => journalsText(items));
   }
-  const snapshots = await ask(options, "GET /v1/snapshots", {
-    ...filter,
-    label: labelFilterIn(options),
-  });
-  const schedules = await ask(options, "GET /v1/schedules", filter);
-  const journals = await ask(options, "GET /v1/journals", filter);
+  const [snapshots, schedules, journals] = await Promise.all([
+    ask(options, "GET /v1/snapshots", { ...filter, label: labelFilterIn(options) }),
+    ask(options, "GET /v1/schedules", filter),
+    ask(options, "GET /v1/journals", filter),
+  ]);
   print(options, snapshots, () => {
     const parts = [snapshotsText(snapshots.items)];
     if (schedules.items.length > 0) parts.push(schedulesText(schedules.items));
