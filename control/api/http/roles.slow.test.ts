@@ -98,7 +98,7 @@ test("every route admits exactly the roles that the policy names, and audits the
 const forProjects = [
   /^POST \/v1\/api-tokens\/\{name\}\/bind$/,
   /^GET \/v1\/backup-(?:status|schedules)\b/,
-  /^GET \/v1\/(?:overview|live|top|history|events|jobs|codes|date|backups\/unrestored|projects|projects\/\{name\})$/,
+  /^GET \/v1\/(?:overview|live|space|top|history|events|jobs|codes|date|backups\/unrestored|projects|projects\/\{name\})$/,
   /^\w+ \/v1\/(?:volumes|deleted-volumes|snapshots|schedules|journals|hosts|session)\b(?!.*\/(?:pin|move|digests|limits?)$)/,
 ];
 
