@@ -91,7 +91,7 @@ const spare = await world.complete(operator.volume());
 /** For each optional field that is no flag, values of which one is valid and not its default. */
 const samples: readonly (readonly [fields: RegExp, ...values: unknown[]])[] = [
   [/^(?:id|uuid)$/, "5".repeat(32)],
-  [/^(?:name|as|to|user|note|snapshot|project|hostProject|region|accessKeyId)$/, "other"],
+  [/^(?:name|as|from|to|user|note|snapshot|project|hostProject|region|accessKeyId)$/, "other"],
   [/^(?:secret|password|secretAccessKey)$/, "a-secret-of-16-ch"],
   [/^(?:copies|brick|lun|uses|days|minutes|ifAccessVersion|\w+Percent)$/, 3],
   [/^(?:add|remove|remoteSync|volumes|names|projects)$/, [spare]],
@@ -136,7 +136,7 @@ function sampleOf({ route, field, schema, place }: (typeof allFields)[number]): 
 
 /** Fields that only matter when something is in the way, or when there is something to remove. */
 const conditional =
-  /(?:^POST .v1.volumes\S+ force|restore force|resize acceptLoss|disconnect|upgrade allowPause|cancel volumes|hosts\S+ (?:deny|force)|api-tokens replace|mirrors\S+ remove)$/;
+  /(?:^POST .v1.volumes\S+ force|restore force|resize acceptLoss|disconnect|allowPause|restart boot|existOk|cancel volumes|hosts\S+ (?:deny|force)|api-tokens replace|mirrors\S+ remove)$/;
 
 const knownOrders = new Map<string, string>();
 
