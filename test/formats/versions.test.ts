@@ -205,6 +205,7 @@ test("each binary format has a magic of its own", () => {
     ENDs: "brick/store/superblock.ts",
     ENDt: "control/raft/raft-log-format.ts",
     ENDv: "control/raft/raft-state-format.ts",
+    ENDy: "control/history/history-file.ts",
   };
   assert.deepEqual(declared.sort(), Object.entries(magics));
 });

@@ -180,7 +180,7 @@ export const overview = z
       reserveBytes: about(z.int(), "set aside for garbage collection and repair"),
       forecast: about(
         z.object({ growthBytesPerDay: bytes, fullInDays: count }).optional(),
-        "absent in the first week, and while the used space does not keep growing",
+        "absent in the first week, and without steady growth",
       ),
       writtenBytes: about(bytes, "written by volumes, before copies and deduplication"),
       classes: about(
