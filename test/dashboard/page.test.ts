@@ -35,6 +35,7 @@ const places = [
   "/volumes/postgres-main",
   "/volumes/postgres-main/attach",
   "/create-volume",
+  "/traffic",
   "/bricks",
   "/hosts",
   "/backups",
@@ -50,7 +51,7 @@ const places = [
 
 /** The gate looks at every page on a desk, and at the fullest ones on a phone. */
 const phonePlaces = sized<readonly string[]>({
-  gate: ["/", "/volumes", "/volumes/postgres-main", "/backups"],
+  gate: ["/", "/traffic", "/volumes", "/volumes/postgres-main", "/backups"],
   release: places,
 });
 
