@@ -13,7 +13,7 @@ export interface Flow {
 }
 
 /** Stands for all flows beyond a limit, so that totals stay right. */
-export const otherFlows: Flow = { volume: "", name: "", project: "", host: "" };
+const otherFlows: Flow = { volume: "", name: "", project: "", host: "" };
 
 const text = z.string().max(255);
 const amount = z.number().min(0);

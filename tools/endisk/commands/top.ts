@@ -87,7 +87,7 @@ function cellsOf(traffic: Traffic): string[] {
 }
 
 /** Names come last, so that the columns of all tables line up and a long name cuts no number. */
-export function topText(top: Top, rowsMax: number): string {
+function topText(top: Top, rowsMax: number): string {
   const lineOf = (cells: readonly string[], name: string) =>
     `${cells.map((cell) => cell.padStart(9)).join(" ")}  ${printable(name)}`;
   const tableOf = <Row extends { traffic: Traffic }>(
