@@ -1,9 +1,9 @@
 import { blake3 } from "../blake3.ts";
 import { grainState, type SnapshotSource } from "../cluster/snapshot-source.ts";
+import { walkSnapshot } from "../cluster/snapshot-walk.ts";
 import { formatVersions } from "../format-versions.ts";
 import type { Clock } from "../platform/platform.ts";
 import { grainBytes } from "../sizes.ts";
-import { walkSnapshot } from "../volume/snapshot/snapshot-walk.ts";
 import {
   type BackupRecord,
   encodeBackup,

@@ -1,5 +1,5 @@
 import { grainState, type SnapshotSource } from "../cluster/snapshot-source.ts";
-import { walkSnapshot } from "../volume/snapshot/snapshot-walk.ts";
+import { walkSnapshot } from "../cluster/snapshot-walk.ts";
 import { blockHash, digestOf, fanOut, pageCounts } from "./digest.ts";
 import { inParallel } from "./pack-reader.ts";
 import { Entries, type Entry, pageHash, pageOf, zeroEntry } from "./page.ts";

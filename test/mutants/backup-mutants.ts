@@ -149,8 +149,8 @@ export const backupMutants: readonly Mutant[] = [
     {
       name: "a page that could not be read hides what it names",
       file: "brick/backup/used-places.ts",
-      text: 'if (!isZero(entry) && !used.has("pages", entry.place)) news.push(entry);',
-      instead: 'if (!isZero(entry) && used.add("pages", entry.place)) news.push(entry);',
+      text: 'if (!used.has("pages", entry.place)) news.push(entry);',
+      instead: 'if (used.add("pages", entry.place)) news.push(entry);',
       scenario: "a prune refuses a damaged page, even if an unfinished backup has led to it first",
     },
     {

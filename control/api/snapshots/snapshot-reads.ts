@@ -1,4 +1,5 @@
 import { grainState } from "../../../brick/cluster/snapshot-source.ts";
+import { walkSnapshot } from "../../../brick/cluster/snapshot-walk.ts";
 import type { Clock } from "../../../brick/platform/platform.ts";
 import { grainBytes } from "../../../brick/sizes.ts";
 import {
@@ -6,7 +7,6 @@ import {
   type SnapshotFaultCode,
 } from "../../../brick/volume/snapshot/snapshot-fault.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
-import { walkSnapshot } from "../../../brick/volume/snapshot/snapshot-walk.ts";
 import { snapshotsOf } from "../../state/snapshots/snapshot-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";

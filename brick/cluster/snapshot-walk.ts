@@ -1,6 +1,6 @@
-import { grainsPerShardRun } from "../../cluster/cluster-state.ts";
-import type { SnapshotSource, Stretch } from "../../cluster/snapshot-source.ts";
-import { grainBytes } from "../../sizes.ts";
+import { grainBytes } from "../sizes.ts";
+import { grainsPerShardRun } from "./cluster-state.ts";
+import type { SnapshotSource, Stretch } from "./snapshot-source.ts";
 
 /**
  * A thin volume of 20 TiB has 327,680 runs of grains, and nearly all are empty or unchanged. So
