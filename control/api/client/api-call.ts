@@ -60,7 +60,7 @@ export function apiOver(send: Send): Api {
 
 /** These routes delete and replace nothing, so a client need not try them in a dry run first. */
 const onlyAdding =
-  /^POST \/v1\/(?:session.*|volumes|snapshots|backups|sites|mirrors|mounts|projects|receivers|settings|rebalance|login-links|(?:join|site)-tokens|.*\/(?:attach-tokens|clone|restore|lock|confirm|test|verify|digests|limit|use|renew))$/;
+  /^POST \/v1\/(?:session.*|volumes|snapshots|backups|sites|mirrors|mounts|projects|receivers|settings|rebalance|login-links|(?:join|site)-tokens|.*\/(?:attach-tokens|clone|restore|lock|confirm|test|verify|digests|limit|use))$/;
 
 /** Whether the route can delete or replace more than a setting, or the caller's own session. */
 export function mayLose(route: string): boolean {

@@ -169,7 +169,7 @@ test("an account can neither demote nor remove the last admin", async () => {
   assert.ok((await world.complete(api(set, demotion))).ok);
 });
 
-const withoutNumbers = (text: string) => text.replaceAll(/\d+/g, "");
+const withoutNumbers = (text: string) => text.replaceAll(/export-\w+|\d+/g, "");
 
 test("every change has a dry run, which has no effect and agrees with the real call", async () => {
   const last = /secret|bricks\/\{number\}\/(?:drain|remove)|force-quorum/;

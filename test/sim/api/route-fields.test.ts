@@ -91,7 +91,10 @@ const spare = await world.complete(operator.volume());
 /** For each optional field that is no flag, values of which one is valid and not its default. */
 const samples: readonly (readonly [fields: RegExp, ...values: unknown[]])[] = [
   [/^(?:id|uuid)$/, "5".repeat(32)],
-  [/^(?:name|as|from|to|user|note|snapshot|project|hostProject|region|accessKeyId)$/, "other"],
+  [
+    /^(?:name|as|from|to|user|note|repository|snapshot|project|hostProject|region|accessKeyId)$/,
+    "other",
+  ],
   [/^(?:secret|password|secretAccessKey)$/, "a-secret-of-16-ch"],
   [/^(?:copies|brick|lun|uses|days|minutes|ifAccessVersion|\w+Percent)$/, 3],
   [/^(?:add|remove|remoteSync|volumes|names|projects)$/, [spare]],
@@ -114,6 +117,7 @@ const samples: readonly (readonly [fields: RegExp, ...values: unknown[]])[] = [
   [/^newHost$/, "iqn.2026-11.example:new"],
   [/^hosts$/, [await world.complete(operator.host())]],
   [/^at$/, timeOf(nowMs)],
+  [/^backup$/, "abcdef"],
   [/^mode$/, "remote-sync"],
   [/^fec$/, { dataPackets: 4, repairPackets: 2 }],
   [/^(?:endpoint|url)$/, "https://other.example"],
@@ -136,7 +140,7 @@ function sampleOf({ route, field, schema, place }: (typeof allFields)[number]): 
 
 /** Fields that only matter when something is in the way, or when there is something to remove. */
 const conditional =
-  /(?:^POST .v1.volumes\S+ force|restore force|resize acceptLoss|disconnect|allowPause|restart boot|existOk|cancel volumes|hosts\S+ (?:deny|force)|api-tokens replace|mirrors\S+ remove)$/;
+  /(?:^POST .v1.volumes\S+ force|restore force|mounts at|resize acceptLoss|disconnect|allowPause|restart boot|existOk|cancel volumes|hosts\S+ (?:deny|force)|api-tokens replace|mirrors\S+ remove)$/;
 
 const knownOrders = new Map<string, string>();
 

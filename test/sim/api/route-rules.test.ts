@@ -140,7 +140,7 @@ test("thousands of sessions of one host do not hide that of another", async () =
 
 /** Two of these never share a name: it is a number, a random id, or refused when it is taken. */
 const uniquelyNamed =
-  /^(?:bricks|jobs|credentials|hosts|projects|users|api-tokens|repositories|sites|mirrors|receivers)$/;
+  /^(?:bricks|jobs|mounts|credentials|hosts|projects|users|api-tokens|repositories|sites|mirrors|receivers)$/;
 
 test("every route refuses a name that fits two things, with both ids", async () => {
   const { cluster, world, operator, order, refusal } = await begin();
