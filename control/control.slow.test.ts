@@ -141,7 +141,10 @@ test("a command with an invalid value is refused, naming the field, and not comm
   const volume = { type: "createVolume", uuid: uuid(1), copies: 2, degradedWrites: true } as const;
   const wrong: readonly [Command, RegExp][] = [
     [{ ...volume, name: "big", sizeBytes: 2 ** 53 }, /sizeBytes 9007199254740992 must be at most /],
-    [{ type: "drainBrick", number: 0, drain: true }, /number 0 is wrong: bricks are numbered from 1/],
+    [
+      { type: "drainBrick", number: 0, drain: true },
+      /number 0 is wrong: bricks are numbered from 1/,
+    ],
   ];
   for (const number of [1, 2, 3]) {
     for (const [command, reason] of wrong) {

@@ -590,10 +590,8 @@ export class Control {
         this.#sender.nudge();
       });
     }
-    if (code === "removed") {
-      this.isToldRemoved = true;
-      this.#options.onRemoved?.();
-    }
+    this.isToldRemoved ||= code === "removed";
+    if (code === "removed") this.#options.onRemoved?.();
     if (this.#refusal !== message)
       this.#options.platform.log(`refused by the leader: ${message}`, "warn");
     this.#refusal = message;

@@ -98,7 +98,7 @@ function draftOf(admin: Admin, call: Call, input: object, answer: Answer | null)
   return { ...caller, from: admin.requester.from, action, ...shown, outcome } satisfies AuditDraft;
 }
 
-/** Of a request that was refused unread, those parts of its path that name something. */
+/** For a request that was refused unread, returns the parts of its path that name something. */
 function knownIn(state: ClusterState, { inPath = {} }: Call): object {
   const { volumes, initiators, repositories, projects, bricks, accounts } = state;
   const tables: Record<string, unknown>[] = [

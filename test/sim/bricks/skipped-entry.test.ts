@@ -73,5 +73,8 @@ test("bricks start with unreadable commands in the Raft log, and report them", a
     problems.map(({ code }) => code),
     ["command_skipped"],
   );
-  assert.match(problems[0]!.what, /drainBrick: number 0 is wrong: bricks are numbered from 1 to 65535/);
+  assert.match(
+    problems[0]!.what,
+    /drainBrick: number 0 is wrong: bricks are numbered from 1 to 65535/,
+  );
 });

@@ -3,8 +3,8 @@ import type { Api } from "../../../control/api/client/api-call.ts";
 
 /**
  * The dashboard always needs a credential, but a first look at it should not need a password. So
- * `endisk up` prints a login link that names a user. The page then asks nothing: it signs in as that
- * user, who gets no password.
+ * `endisk up` prints a login link that names a user. The page then asks nothing: it signs in as
+ * that user, who gets no password.
  */
 
 const owner = "owner";

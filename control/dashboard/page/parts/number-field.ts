@@ -37,7 +37,7 @@ export function typedText(value: number, { unit, read }: Measure): string {
   return texts.find((text) => read(text).value === value) ?? String(value / unit);
 }
 
-/** The attributes that keep a form from being sent with a wrong text, and the line that says why. */
+/** The attributes that keep a wrong text from being sent, and the line that says why. */
 export function faultParts(text: string, fault: string | undefined) {
   const message = fault === undefined || text.trim() === "" ? "" : `“${text.trim()}” ${fault}.`;
   const ref = (input: HTMLInputElement | null) => input?.setCustomValidity(message);
