@@ -48,7 +48,7 @@ const scheduleAgainMs = 60_000;
 const reportsLateMs = 3000;
 /** The most snapshots that the leader takes concurrently. */
 const takesMax = 16;
-/** The concurrency limit for what tenants can multiply: failed recovery points, and queued snapshots. */
+/** The concurrency limit for retries of recovery points, and for queued snapshots. */
 const takesAloneMax = takesMax / 2;
 /** Interval between scans for expired snapshots. */
 const tidyEveryMs = 60_000;

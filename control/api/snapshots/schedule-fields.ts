@@ -56,7 +56,7 @@ interface Target {
   readonly repository?: string;
 }
 
-/** A request states the whole schedule. So one that is meant to change `keep` can end a calendar. */
+/** A request states the whole schedule. So one that only changes `keep` ends a calendar. */
 export function warnOfEndedCalendar(admin: Admin, before: ClusterState, target: Target): void {
   const { uuids, selector, repository } = target;
   const isTarget = (schedule: Schedule) =>

@@ -418,12 +418,6 @@ const examples: Examples = {
   ],
   setSchedule: [
     { type: "setSchedule", uuids: [exampleVolume.uuid], keep: { hourly: 48, daily: 14 } },
-    {
-      type: "setSchedule",
-      uuids: [exampleVolume.uuid],
-      keep: { weekly: 8 },
-      calendar: { weekdays: [7], minutes: [210], timeZone: "Europe/Berlin", offsetMinutes: 60 },
-    },
   ],
   setJournal: [
     {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { newestOfClaims, ofOneCluster, refuseMixedMoments, refuseStale } from "./claim-choice.ts";
+import { newestOfClaims, ofOneCluster, refuseMixedInstants, refuseStale } from "./claim-choice.ts";
 
 function backup(claim: string, name: string, day: number, clusterId = "old") {
   const at = new Date(Date.UTC(2026, 0, day)).toISOString();
@@ -20,9 +20,9 @@ test("a restored volume is a rival of its original, although it has the same nam
   assert.throws(() => newestOfClaims([original, restored]), /\(restored\).*\n.*\(old a\)/);
 });
 
-test("claims whose last run was interrupted are not restored to different moments unasked", () => {
+test("claims whose last run was interrupted are not restored to different instants unasked", () => {
   const check = (...all: ReturnType<typeof backup>[]) =>
-    refuseMixedMoments(newestOfClaims(all), all);
+    refuseMixedInstants(newestOfClaims(all), all);
   const ofTwo = (claim: string, day: number) => ({ ...backup(claim, claim, day), volumeCount: 2 });
   const whole = [7, 8].flatMap((day) => [ofTwo("db", day), ofTwo("wal", day)]);
   check(...whole);

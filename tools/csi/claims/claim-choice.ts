@@ -67,16 +67,16 @@ export function refuseStale(newestFirst: readonly Candidate[]): void {
  * A run backs its volumes up in turn, so a disaster can leave only some with its backup. `all` are
  * the backups in the repository.
  */
-export function refuseMixedMoments(
+export function refuseMixedInstants(
   chosen: readonly (Candidate & Pick<Backup, "volumeCount">)[],
   all: readonly Candidate[],
 ): void {
-  const moments = Map.groupBy(all, ({ at }) => at);
+  const instants = Map.groupBy(all, ({ at }) => at);
   const isInterrupted = chosen.some(
-    ({ at, volumeCount = 1 }) => moments.get(at)!.length < volumeCount,
+    ({ at, volumeCount = 1 }) => instants.get(at)!.length < volumeCount,
   );
   if (!isInterrupted || new Set(chosen.map(({ at }) => at)).size === 1) return;
-  const common = [...moments]
+  const common = [...instants]
     .filter(([, some]) => chosen.every(({ uuid }) => some.some((it) => it.uuid === uuid)))
     .map(([at]) => at)
     .sort()
@@ -84,7 +84,7 @@ export function refuseMixedMoments(
   if (common === undefined) return;
   refuseAny(
     chosen,
-    `the last backup run is incomplete, so these backups are of different moments; give --at ${common} for the last one that all share, or --at now for these`,
+    `the last backup run is incomplete, so these backups are of different instants; give --at ${common} for the last one that all share, or --at now for these`,
   );
 }
 

@@ -9,7 +9,7 @@ import {
   newestOfClaims,
   ofOneCluster,
   refuseAny,
-  refuseMixedMoments,
+  refuseMixedInstants,
   refuseStale,
 } from "../../csi/claims/claim-choice.ts";
 import { type Claim, claimIn, claimKeys } from "../../csi/claims/claim-labels.ts";
@@ -128,7 +128,7 @@ async function restore(request: Request): Promise<Volume[]> {
   const liveUuids = live.map(({ uuid }) => uuid);
   const chosen = choose(request, ofOneCluster(backups, liveUuids), "backup");
   if (options.since === undefined && request.names.length === 0) refuseStale(chosen);
-  if (options.at === undefined) refuseMixedMoments(chosen, candidates);
+  if (options.at === undefined) refuseMixedInstants(chosen, candidates);
   const madeFrom = (id: string) => live.find(({ labels }) => labels![claimKeys.backup] === id);
   const unrestored = chosen.filter(({ id }) => !madeFrom(id));
   refuseOccupied(live, unrestored);
