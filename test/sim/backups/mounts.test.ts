@@ -106,14 +106,14 @@ test("the leader removes the clone of a mount that is not renewed, and no other"
   ];
   await cluster.api("POST /v1/volumes/{name}/allow", { name: opened.id, to: "everyone" });
   await cluster.api(end, { id: opened.id });
-  await cluster.api("POST /v1/volumes/{name}/deny", { name: volume, to: "everyone" });
-  await cluster.api(end, { id: cluster.disk.record.uuid });
+  const closed = await cluster.volume("closed", { loopback: false });
+  await cluster.api(end, { id: closed.record.uuid });
   assert.deepEqual(new MountLeases().deletionsDue(cluster.state, 100 * mountLeaseMs), []);
   await cluster.run(mountLeaseMs - 10 * second);
-  assert.equal(names(cluster).length, 4);
+  assert.equal(names(cluster).length, 5);
   await cluster.api(renew, { id: alive.id });
   await cluster.run(20 * second);
-  assert.equal(names(cluster).length, 3);
+  assert.equal(names(cluster).length, 4);
   assert.match(await cluster.refusal(renew, { id: dead.id }), /^not_found/);
 });
 
