@@ -61,6 +61,7 @@ const policy: readonly (readonly [RegExp, Role | null])[] = [
   [/^GET \/v1\/(?:audit|credentials|receivers|traces|secret\/recovery-key)$/, "admin"],
   [/^GET .*\/recovery-file$/, "admin"],
   [/^GET \/v1\/snapshots\/\{name\}\/(?:data|changes)$/, "operator"],
+  [/ \/v1\/mounts\b/, "operator"],
   [/^GET /, "viewer"],
   [/^POST .*\/move$/, "admin"],
   [
@@ -96,6 +97,7 @@ test("every route admits exactly the roles that the policy names, and audits the
 
 /** The routes that are open to projects, stated apart from the table of routes. */
 const forProjects = [
+  / \/v1\/mounts\b/,
   /^POST \/v1\/api-tokens\/\{name\}\/bind$/,
   /^GET \/v1\/backup-(?:status|schedules)\b/,
   /^GET \/v1\/(?:overview|live|space|top|history|events|jobs|codes|date|backups\/unrestored|projects|projects\/\{name\})$/,
