@@ -181,6 +181,7 @@ const values: Record<string, string> = {
   "--portal": "127.0.0.1:5200 127.0.0.1:5300",
   "--announce": "127.0.0.1:5400 127.0.0.1:5500",
   "--site-listen": "127.0.0.1:5600 127.0.0.1:5700",
+  "top --sort": "iops latency",
   "--tls": "implicit off",
   "--weakest": "md5 sha1",
   "--window": "2d 3d",
@@ -301,6 +302,9 @@ const replies = new Map(
 Object.assign(reply("GET /v1/jobs/{id}")!, { state: "running" });
 // `brick restart` needs a brick in service, and no critical problem.
 Object.assign((reply("GET /v1/bricks") as { items: object[] }).items[0]!, { status: "up" });
+// `top --all` needs more volumes than are shown without it.
+const busy = (reply("GET /v1/top") as { volumes: object[] }).volumes;
+busy.push(...Array(10).fill(busy[0]));
 const { health } = reply("GET /v1/status") as { health: { problems: object[] } };
 Object.assign(health.problems[0]!, { severity: "warning" });
 

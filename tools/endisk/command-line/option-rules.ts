@@ -39,7 +39,12 @@ export const optionRules: Readonly<Record<string, readonly Rule[]>> = {
   "snapshot list": ["--schedules exclude --journals", "--label exclude --schedules --journals"],
   "snapshot schedule": ["--now --at exclude --off", "--time-zone need --at"],
   status: ["--check exclude --watch"],
-  top: ["--at exclude --since --until", "--until need --since", "--watch exclude --at --since"],
+  top: [
+    "--at exclude --since --until",
+    "--until need --since",
+    "--all exclude --json",
+    "--watch exclude --at --since",
+  ],
   upgrade: ["--finish exclude --allow-pause --timeout"],
   "volume list": ["--deleted exclude --label"],
   "volume pin": ["--wait exclude --off"],
