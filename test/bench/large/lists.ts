@@ -39,7 +39,7 @@ export function addLists(bench: Command): void {
     });
 }
 
-export async function fill(cluster: RealCluster, count: number): Promise<void> {
+async function fill(cluster: RealCluster, count: number): Promise<void> {
   const prng = new Prng(1);
   await forEachGrain(count, 1, async (at) => {
     await cluster.callApi("POST /v1/volumes", { name: `v${at}`, sizeBytes: 2 ** 36 });
@@ -52,7 +52,7 @@ export async function fill(cluster: RealCluster, count: number): Promise<void> {
   });
 }
 
-export async function measure(cluster: RealCluster): Promise<void> {
+async function measure(cluster: RealCluster): Promise<void> {
   const rows: (string | number)[][] = [];
   const bricksMs = () => 1000 * cpuSeconds([1, 2, 3].map((brick) => cluster.pid(brick)));
   const time = async (what: string, act: () => Promise<unknown>) => {
