@@ -102,7 +102,8 @@ test("at rest, used space equals what was written and is still kept, to the byte
   await cluster.api("POST /v1/volumes/{name}/delete", { name: disk, force: true });
   assert.deepEqual(await usedAtRest(cluster), shared);
   await cluster.api("POST /v1/deleted-volumes/{volume}/destroy", { volume: disk });
-  assert.deepEqual(await usedAtRest(cluster), { lab: 0, other: 2 * (atNoon + 8 * KiB) });
+  // Nothing reads the 8 KiB that the clone has covered.
+  assert.deepEqual(await usedAtRest(cluster), { lab: 0, other: 2 * atNoon });
 });
 
 test("at its quota a project cannot write, also after a power cut, until it trims", async () => {
