@@ -85,7 +85,7 @@ async function measure(cluster: RealCluster): Promise<void> {
     for (const [path, kind] of Object.entries(tables)) {
       await time(`page ${path}`, async () => {
         await page.goto(`http://${cluster.api(1)}${path}`, { waitUntil: "commit" });
-        await page.waitForFunction(`document.querySelector("table.${kind} tbody tr")`);
+        await page.locator(`table.${kind} tbody tr`).first().waitFor();
       });
     }
   } finally {
