@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { parseOption, wholeNumberSchema } from "../../../tools/endisk/command-line/options.ts";
@@ -5,7 +6,7 @@ import { table } from "../../../tools/endisk/command-line/table.ts";
 import { desk, launchBrowser, visit } from "../../dashboard/browser-io.ts";
 import { runEndisk } from "../../harness/endisk-io.ts";
 import { RealCluster } from "../../harness/real-cluster-io.ts";
-import { cpuSeconds } from "../jobs/process-cost.ts";
+import { cpuSecondsWithChildren } from "../jobs/process-cost.ts";
 import {
   connectToVolume,
   forEachGrain,
@@ -19,6 +20,8 @@ const snapshotsEach = 10;
 /** One volume in this many is overwritten between its snapshots. */
 const writtenEvery = 20;
 const turns = 3;
+/** A brick slows down an account that calls without a break (call-shares-io.ts). */
+const restMs = 1000;
 const range = { volume: "v0", from: "s1", to: "s8" };
 
 export function addLists(bench: Command): void {
@@ -54,16 +57,19 @@ async function fill(cluster: RealCluster, count: number): Promise<void> {
 
 async function measure(cluster: RealCluster): Promise<void> {
   const rows: (string | number)[][] = [];
-  const bricksMs = () => 1000 * cpuSeconds([1, 2, 3].map((brick) => cluster.pid(brick)));
+  const pids = [1, 2, 3].map((brick) => cluster.pid(brick));
+  const spentMs = () => 1000 * cpuSecondsWithChildren(pids);
   const time = async (what: string, act: () => Promise<unknown>) => {
-    const [times, beforeMs] = [[] as number[], bricksMs()];
+    const times: number[] = [];
+    let cpuMs = 0;
     for (let turn = 0; turn < turns; turn += 1) {
-      const begunMs = performance.now();
+      await sleep(restMs);
+      const [begunMs, beforeMs] = [performance.now(), spentMs()];
       await act();
       times.push(Math.round(performance.now() - begunMs));
+      cpuMs += spentMs() - beforeMs;
     }
-    const cpuMs = Math.round((bricksMs() - beforeMs) / turns);
-    rows.push([what, ...times.sort((a, b) => a - b), cpuMs]);
+    rows.push([what, ...times.sort((a, b) => a - b), Math.round(cpuMs / turns)]);
   };
   for (const what of ["status", "volumes", "snapshots", "space"] as const) {
     await time(`GET /v1/${what}`, () => cluster.callApi(`GET /v1/${what}`, {}));
@@ -90,6 +96,6 @@ async function measure(cluster: RealCluster): Promise<void> {
     }
   } finally {
     await browser.close();
-    console.log(table(["in ms", "least", "median", "most", "CPU of the bricks"], rows));
+    console.log(table(["in ms", "least", "median", "most", "CPU of bricks and command"], rows));
   }
 }
