@@ -6,7 +6,7 @@ import { chunkKeyBytes } from "./key.ts";
  * Equal data have the same key, so a key alone cannot tell a brick whether a chunk is still needed.
  * An owner can: it is a random number that stands for one use of a chunk, in one grain. A brick
  * that has seen only one owner drops the chunk when that owner is released
- * (docs/internals/release.md).
+ * (docs/internals/garbage.md).
  */
 export type Owner = number;
 

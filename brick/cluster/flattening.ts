@@ -2,7 +2,7 @@
  * Each clone or rollback adds an origin, and a read may have to search them all. So a long list of
  * origins is flattened: the records of several old ones are merged into a new branch, which then
  * takes their place in every list that ends with them. Origins never change, so no write competes
- * with the merge (docs/internals/flattening.md).
+ * with the merge (docs/internals/snapshots.md).
  *
  *     before   [p, o, n, m, l, k, j, i, h, g, f, e, d, c, b, base]
  *     after    [p, o, n, m, merged, base]

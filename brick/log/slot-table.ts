@@ -5,7 +5,7 @@ import type { Segment } from "./segment.ts";
 /**
  * The log gets space back only by copying the live chunks around it. Chunks of one size need no
  * such copying, because each fits the hole of any other. So those of 64 KiB lie in slots, in
- * segments of their own (docs/internals/slots.md). This table knows the state of each slot:
+ * segments of their own (docs/internals/log.md). This table knows the state of each slot:
  *
  *     free ──take──▶ held ──name──▶ named by the index ──drop──▶ held ──checkpoint──▶ free
  */

@@ -165,7 +165,8 @@ const heapMiBMin = 1024;
  * The heap limit is far above normal use; frequent collections keep the heap small instead.
  *
  * glibc keeps freed receive buffers in large pages instead of returning them to the system, which
- * makes large reads a sixth faster. Other C libraries ignore these variables.
+ * makes large reads a sixth faster. Its thresholds save small reads an eighth of their CPU time,
+ * and one arena saves large reads a ninth. Other C libraries ignore these variables.
  */
 export function memoryRuntime(memoryBytes: number): MemoryRuntime {
   const mib = Math.floor(memoryBytes / MiB);

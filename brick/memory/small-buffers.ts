@@ -16,7 +16,8 @@ export function copyIfPinning(bytes: Buffer): Buffer {
 
 /**
  * Allocates small buffers of one kind from slabs reserved for that kind. That is cheaper than
- * separate allocations, and buffers made together are usually freed together.
+ * separate allocations, and buffers made together are usually freed together. The gain is
+ * below a tenth, and not proved.
  */
 export class SmallBufferPool {
   readonly #pieceBytes: number;

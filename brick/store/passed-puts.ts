@@ -15,7 +15,7 @@ type PutAll = (puts: readonly ChunkPut[], done: (statuses: PutStatus[]) => void)
 /**
  * Serves chunks that go on to further bricks. This brick passes them on at once, whatever becomes
  * of its own copies, and answers only for those. So it keeps no state, and waits for no other brick
- * (docs/internals/large-writes.md).
+ * (docs/internals/data-path.md).
  */
 export function servePassedPuts(calls: Calls, putAll: PutAll): void {
   calls.serveData(chunkPassedPutsMessage, (from, received, reply, boot) => {

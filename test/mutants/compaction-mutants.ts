@@ -5,7 +5,7 @@ const budget =
   "debt is paid down to its budget at once, without a round of marks, and then work ends";
 const shared = "chunks that a copy shares are no debt until its source is gone";
 
-/** Each mutant breaks a rule of docs/internals/compaction.md. */
+/** Each mutant breaks a rule of docs/internals/space.md. */
 export const compactionMutants: readonly Mutant[] = [
   ...inFile("test/sim/upkeep/compaction-budget.test.ts", [
     {

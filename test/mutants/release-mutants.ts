@@ -1,6 +1,6 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant breaks a rule of docs/internals/release.md. */
+/** Each mutant breaks a rule of docs/internals/garbage.md. */
 export const releaseMutants: readonly Mutant[] = [
   ...inFile("brick/store/upkeep/release.test.ts", [
     {

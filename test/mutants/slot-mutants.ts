@@ -1,6 +1,6 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant breaks a rule of docs/internals/slots.md. */
+/** Each mutant breaks a rule of docs/internals/log.md. */
 export const slotMutants: readonly Mutant[] = [
   ...inFile("brick/store/store.test.ts", [
     {

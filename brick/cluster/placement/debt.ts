@@ -8,7 +8,7 @@ import { isLasting } from "./placement.ts";
 /**
  * *Debt* is what compaction has yet to copy or free. The longer it waits, the more writes one
  * rewrite pays for. But debt takes the space in which the log works, and slows reads. So it may
- * grow to half of the spare space, and to an eighth of the capacity (docs/internals/compaction.md).
+ * grow to half of the spare space, and to an eighth of the capacity (docs/internals/space.md).
  */
 
 const capacityShareMax = 1 / 8;

@@ -44,7 +44,7 @@ export interface MapRecord {
 
 /**
  * The most that the record's own readers ask of its chunks, so a new write needs just the copies of
- * its volume (docs/internals/garbage.md, "How many copies stay"). Null if nothing uses its branch.
+ * its volume (docs/internals/copies.md, "How many copies stay"). Null if nothing uses its branch.
  * For `unknownCopies`, see `Branches.copiesOf`.
  */
 export function redundancyOf(

@@ -16,7 +16,7 @@ import { firstGeneration } from "./windows.ts";
 
 /**
  * The copy-on-write rules that keep snapshots and clone origins immutable
- * (docs/internals/replication.md, "Snapshots"). Only the primary evaluates them. It puts the result
+ * (docs/internals/snapshots.md). Only the primary evaluates them. It puts the result
  * into the entry, which every replica then applies.
  */
 

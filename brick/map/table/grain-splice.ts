@@ -34,7 +34,7 @@ export function mappedInRecord(record: Buffer | undefined): number {
   return sectors;
 }
 
-/** What compaction has to do, in bytes over all copies (docs/internals/compaction.md). */
+/** What compaction has to do, in bytes over all copies (docs/internals/space.md). */
 export interface Debt {
   /** What is read from other chunks than the grain's main one, or the hidden bytes if more. */
   bytes: number;

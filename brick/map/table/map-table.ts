@@ -77,6 +77,8 @@ interface UncachedChange {
  * read from the key-value store are cached. A cache entry is dirty (changed since the last
  * collection), collecting (on its way into the store), both, or clean. Only clean entries are
  * evicted.
+ *
+ * Without cached records, small writes take 10 % more of the main threads' time.
  */
 export class MapTable {
   /** The records that `scan` has returned, for whatever purpose, and their encoded size. */

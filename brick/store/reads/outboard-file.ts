@@ -37,6 +37,8 @@ interface Run {
  *
  * The file is only a cache. Each outboard is verified against the chunk's key, and a torn, stale or
  * missing one is recomputed. So nothing is synced, and errors are ignored.
+ *
+ * Without it and the cache in memory, small reads take 156 % more CPU time.
  */
 export class OutboardFile {
   readonly #disk: Disk;

@@ -22,7 +22,7 @@ interface ProtectionDeps {
  *
  * Each protection is also a *claim* by an owner, and a second owner makes the chunk shared. That
  * need not be durable either: the brick ignores releases until its first sweep, whose marks have
- * corrected the owners (docs/internals/release.md).
+ * corrected the owners (docs/internals/garbage.md).
  */
 export class Protection {
   /**

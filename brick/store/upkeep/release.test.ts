@@ -12,7 +12,7 @@ import { TracePlatform } from "../testing/trace-disk.ts";
 import { Marks, type PassPace } from "./marks.ts";
 import { Protection } from "./protection.ts";
 
-/** A brick's side of the rules in docs/internals/release.md. */
+/** A brick's side of the rules in docs/internals/garbage.md. */
 
 const [ada, bob] = [2 ** 40, 2 ** 41];
 const key = keyOf(1);

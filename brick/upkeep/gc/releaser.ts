@@ -18,7 +18,7 @@ import { ReleaseOutbox } from "./release-outbox.ts";
 /**
  * Mark and sweep visits all live data to find a little garbage, which is too slow for a disk that
  * is being overwritten. But the primary sees each chunk leave its grain. So it tells the holders,
- * and they drop the chunk unless it is shared (docs/internals/release.md). Nothing is logged:
+ * and they drop the chunk unless it is shared (docs/internals/garbage.md). Nothing is logged:
  * whatever gets lost here is swept later.
  */
 

@@ -52,7 +52,7 @@ interface Plan {
 
 /**
  * Gives the cold data of the shards led here the form that their readers want: fragments of an
- * erasure code, or copies again (docs/internals/codes.md). The map is its only persistent state,
+ * erasure code, or copies again (docs/internals/copies.md). The map is its only persistent state,
  * so a new primary finds the remaining work.
  */
 export class Coder {

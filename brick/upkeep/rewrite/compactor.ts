@@ -34,7 +34,7 @@ import { readRecords } from "./rewrite-records.ts";
 
 /**
  * Small overwrites scatter a grain over many chunks, and hide parts of large ones. The compactor
- * packs such grains again, in the shards that this brick leads (docs/internals/compaction.md). The
+ * packs such grains again, in the shards that this brick leads (docs/internals/space.md). The
  * map is its only persistent state, so a new primary finds the remaining work.
  */
 

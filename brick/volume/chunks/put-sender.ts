@@ -52,7 +52,7 @@ type Chain = readonly Put[];
 /**
  * Sends the puts of one event-loop turn in as few messages as possible. A chunk for several other
  * machines would fill this one's link several times. So it is sent once, and each holder passes it
- * on to the next (docs/internals/large-writes.md).
+ * on to the next (docs/internals/data-path.md).
  */
 export class PutSender {
   readonly backlogs: Backlogs;

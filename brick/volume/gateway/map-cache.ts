@@ -36,6 +36,8 @@ const noExtents: readonly Extent[] = [];
  *
  * `next` is the index of the next cell plus one. A known grain without cells reads as zeros. A full
  * cache evicts grains by the clock algorithm.
+ *
+ * Without it, small reads take 60 % more CPU time.
  */
 export class MapCache {
   readonly #grainsMax: number;

@@ -21,7 +21,7 @@ interface Place {
 
 /**
  * A wrong release costs one copy, which healing soon replaces, so reads would hardly ever show it.
- * This checks the rules of docs/internals/release.md themselves:
+ * This checks the rules of docs/internals/garbage.md themselves:
  *
  * - An owner is in one grain, and no longer in the map when its release arrives.
  * - A brick drops no chunk for which a record lists it.

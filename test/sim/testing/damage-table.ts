@@ -130,7 +130,8 @@ export const damageRows: readonly DamageRow[] = [
 
 export function tableLines(): string[] {
   const rows = damageRows.map(({ file, damages, when, outcome }) => {
-    return `| ${file} | ${damages.join(", ")} | ${when} | ${outcome} |`;
+    const kinds = damages.join(", ").replace(restDamages.join(", "), "any");
+    return `| ${file} | ${kinds} | ${when} | ${outcome} |`;
   });
   const meanings = Object.entries(outcomes).map(([name, meaning]) => `| ${name} | ${meaning} |`);
   return [...rows, ...meanings];

@@ -15,7 +15,7 @@ import type { SimClusterOptions } from "../engine/sim-bricks.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { bricksWith, collectUntil, extentsOf, keyOf } from "../testing/replication.ts";
 
-/** The rules of docs/internals/release.md, in whole clusters. */
+/** The rules of docs/internals/garbage.md, in whole clusters. */
 
 async function start(options: SimClusterOptions = {}) {
   const cluster = await SimCluster.start({

@@ -4,7 +4,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { GiB, grainBytes, MiB } from "../../../brick/sizes.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 
-/** One host writes whole MiBs where disks are the limit (docs/internals/large-writes.md). */
+/** One host writes whole MiBs where disks are the limit (docs/internals/data-path.md). */
 
 const depth = 64;
 const volumeMiB = 2048;

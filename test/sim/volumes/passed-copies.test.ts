@@ -5,7 +5,7 @@ import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 import { copiesOf } from "../testing/replication.ts";
 
-/** Chunks that their first holder passes on (docs/internals/large-writes.md). */
+/** Chunks that their first holder passes on (docs/internals/data-path.md). */
 
 const passedPuts = 67;
 
