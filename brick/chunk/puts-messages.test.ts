@@ -46,7 +46,7 @@ test("batched puts survive encoding and decoding, and the largest batch fits a m
   assert.ok(Buffer.concat(encodeChunkPuts(largest, 0)).length <= messageBodyBytesMax);
 });
 
-test("the bytes of two puts are laid out as docs/formats.md says", () => {
+test("two puts match their golden bytes", () => {
   const body = Buffer.concat(encodeChunkPuts([chunkToPut(1, 512), chunkToPut(2, 1024)], 7));
   const key = (seed: number, length: number) =>
     chunkKey(Buffer.alloc(length, seed)).toString("hex");

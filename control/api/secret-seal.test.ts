@@ -44,7 +44,7 @@ test("fingerprints are equal only for the same secret in the same cluster", () =
   assert.notEqual(print(Buffer.alloc(32, 8), "sixteen-byte-key"), first);
 });
 
-test("a known secret's ciphertext and fingerprint match docs/formats.md", () => {
+test("a known secret's ciphertext and fingerprint match their golden bytes", () => {
   assert.deepEqual(sealSecret(cluster, owner, secret, iv), {
     sealed:
       "a5ec482ebeb2ed8b" +

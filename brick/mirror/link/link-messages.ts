@@ -1,6 +1,6 @@
 /**
- * What the two ends of a stream say over TCP (docs/formats.md). A body is a fixed count of 64-bit
- * big-endian numbers. Only `data` has more: the bytes of the stream.
+ * What the two ends of a stream say over TCP. A body is a fixed count of 64-bit big-endian numbers.
+ * Only `data` has more: the bytes of the stream.
  */
 export const linkMessages = {
   /** From the sender: the offset of the bytes that follow. */

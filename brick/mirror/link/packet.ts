@@ -2,10 +2,13 @@ import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject } fro
 import { CipherContext, hasOpenSsl } from "../../crypt/openssl.ts";
 
 /**
- * The UDP packets of a mirror's stream (docs/formats.md). Anybody can send to the port, so each
- * packet is encrypted and authenticated alone: a forged one never reaches its FEC block.
+ * The UDP packets of a mirror's stream. Anybody can send to the port, so each packet is encrypted
+ * and authenticated alone, with AES-256-GCM: a forged one never reaches its FEC block.
  *
  *     tag[8] offset[4] dataCount[1] padding[1] index[1] payload[1 to 1,424] mac[12]
+ *
+ * `tag` names the session, and `offset` is the block's in the stream. `padding` counts the zeros
+ * after the block's last byte. The repair packets have the indexes from `dataCount` on.
  *
  * The header is short because (8, 3) leaves only 3.7 % for all headers if 70 % of the line is to
  * carry data. As in QUIC, a packet has the low bits of its offset, and the nonce has all of them.

@@ -30,6 +30,10 @@ assert(forwardBytesMax < 1 * MiB, "a forwarded piece fits a message");
  *
  * Sequence numbers are unique per sender and boot, so a duplicated change is executed only once.
  * An initiator port of length 0 marks the cluster's own work; its target port is 0.
+ *
+ * The data are what a write stores, or the bits that ORWRITE sets. COMPARE AND WRITE has what it
+ * expects, and then what it writes. A copy has its source: volume uuid[16], offset[8]. A part of a
+ * long read has its number[4]. A cancel repeats the header of its change.
  */
 export interface ForwardRequest {
   uuid: string;

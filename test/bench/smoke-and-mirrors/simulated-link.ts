@@ -103,7 +103,7 @@ export class SimulatedLink {
     this.onReceive();
   }
 
-  /** Reads the header as docs/formats.md describes it, without the product's code. */
+  /** Reads the header by the layout in packet.ts, without the product's code. */
   #countLoss(packet: Buffer, dataPackets: number): void {
     const groupCount = Math.ceil(packet[12]! / dataPackets);
     const group = `${packet.readUInt32BE(8)} ${packet[14]! % groupCount}`;

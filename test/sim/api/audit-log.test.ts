@@ -162,7 +162,7 @@ test("entries expire after the retention time, but not because one clock jumps a
   assert.equal(await isKeptAt(lateMs, lateMs), false);
 });
 
-test("a file has the bytes that docs/formats.md shows", () => {
+test("a file matches its golden bytes", () => {
   const text = "893f7014 endisk-audit 1 0001790000000000\n{}\n";
   assert.equal(String(encodeAuditFile(1_790_000_000_000, "{}\n")), text);
 });
