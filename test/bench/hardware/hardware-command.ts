@@ -24,6 +24,19 @@ import { fullPercentDefault, hardwareJobs, type ScenarioName, scenarios } from "
 const diskNames = Object.keys(machineDisks) as MachineDisks[];
 const jobNames = hardwareJobs.map(({ name }) => name);
 
+const scenariosHelp = `
+Scenarios:
+  new         one volume of 512 MiB on nearly empty bricks, with its client on a brick's machine
+  used        one that fills most of the bricks, and was overwritten once in random 8 KiB
+  *-each      the same data in three volumes, with a client on each machine
+  *-outside   one volume, whose client is on a further machine
+  rebuild     a machine with 256 MiB is lost under a modest load; keep --seconds below 15
+  neighbour   lone small writes, beside a volume that fills the link
+
+With ssd+hdd, END has a brick on each disk, and Ceph its database on the flash. Small writes are
+then steady only once --metrics compaction_debt no longer grows. A slowed clock makes failovers
+unlikely, so check them also with --slowdown 1 --link 100. docs/performance.md has the model.`;
+
 type Given = Record<string, string> & { end: boolean; ceph?: true };
 
 export function addHardware(bench: Command): void {
@@ -51,6 +64,7 @@ export function addHardware(bench: Command): void {
     .option("--results <FILE>", "append the results to FILE, and show them beside those it has")
     .option("--metrics <REGEX>", "print how much the matching metrics of END grew in each job")
     .addOption(new Option("--fio <PATH>", "a fio with libiscsi (default: build one)").env("FIO"))
+    .addHelpText("after", scenariosHelp)
     .action(async (names: string[], given: Given) => {
       const earlier = given.results === undefined ? [] : readRows(given.results);
       if (names.length === 0 && earlier.length === 0) {
