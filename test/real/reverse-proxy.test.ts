@@ -17,7 +17,7 @@ import { hangMsMax } from "../harness/wait-io.ts";
 
 /** Runs the guide's example for nginx. Only its ports and the paths of its files are changed. */
 
-const guide = readFileSync(new URL("../../docs/guides/reverse-proxy.md", import.meta.url), "utf8");
+const guide = readFileSync(new URL("../../docs/guides/dashboard.md", import.meta.url), "utf8");
 const port = await freePort();
 const host = "storage.example.org";
 const origin = `https://${host}:${port}`;

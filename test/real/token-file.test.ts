@@ -77,10 +77,13 @@ test("with --json, every kind of failure is JSON", async () => {
   }
 });
 
-/** Runs the first `count` blocks of shell commands in a guide. */
-async function follow(guide: string, count: number): Promise<string> {
-  const text = readFileSync(new URL(`../../docs/guides/${guide}`, import.meta.url), "utf8");
-  const blocks = [...text.matchAll(/^```sh\n(.*?)^```/gms)].slice(0, count).map(([, it]) => it);
+const guide = readFileSync(new URL("../../docs/guides/api.md", import.meta.url), "utf8");
+
+/** Runs the shell commands under these headings of the guide, in one shell. */
+async function follow(...headings: string[]): Promise<string> {
+  const sections = guide.split("\n## ");
+  const text = headings.map((heading) => sections.find((it) => it.startsWith(heading))!).join("");
+  const blocks = [...text.matchAll(/^```sh\n(.*?)^```/gms)].map(([, it]) => it);
   const lines = [`set -e; cd ${bern.folder}; endisk() { ${endiskPath} "$@"; }`, ...blocks];
   const commands = lines.join("\n").replace("10.0.0.1:3280", bern.api(1));
   const { code, output } = await runTool("bash", ["-c", commands]);
@@ -88,10 +91,10 @@ async function follow(guide: string, count: number): Promise<string> {
   return output;
 }
 
-test("the guides to scripts and to the API work as written", async () => {
-  const shown = await follow("scripts.md", 3);
+test("the guide to scripts and the API works as written", async () => {
+  const shown = await follow("Work from another machine", "Run a script twice");
   assert.match(shown, /WWN 0x[0-9a-f]{32}$.*no host is logged in.*no backup.*^data +200GiB/ms);
-  const answers = (await follow("api.md", 1)).trim().split("\n");
+  const answers = (await follow("First steps")).trim().split("\n");
   assert.equal(JSON.parse(answers[2]!).deleted.name, "disk1", answers.join("\n"));
 });
 

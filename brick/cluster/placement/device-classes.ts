@@ -8,7 +8,7 @@ import { isLasting } from "./failure-domain.ts";
  * A volume may prefer flash or spinning disks. And flash beside spinning disks needs *headroom* for
  * maps and small writes, whatever the volumes prefer. Both only rank the bricks: no brick is ruled
  * out, and callers spread over failure domains afterwards. So a class that is full or absent
- * refuses no write (docs/guides/device-classes.md).
+ * refuses no write (docs/guides/codes.md).
  */
 
 /** What placement needs to know of a volume, or of all readers of a chunk. */
