@@ -37,7 +37,7 @@ export async function noQuorumText(node: BrickNode): Promise<string> {
   const mute =
     older.length === 0
       ? ""
-      : `. ${capital(bricksText(older))} started from an older copy, and cannot vote until other voters have elected a leader: see "An older copy of a brick" in docs/guides/machines.md`;
+      : `. ${capital(bricksText(older))} started from an older copy, and cannot vote until other voters have elected a leader: see "An older copy of a brick" in docs/guides/bricks.md`;
   const cause = `no quorum of the control plane answers: ${most} ${needed}${slow}${mute}`;
   if (silent.length === 0) return cause;
   const named = silent.map(

@@ -8,7 +8,7 @@ import { type SetupOptions, wishesOf } from "../../tools/endisk/setup/wishes.ts"
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { qemuIo } from "../harness/run-tool-io.ts";
 
-/** The steps of docs/guides/machines.md, without systemd. Each test goes on from the last one. */
+/** "Change a machine" of docs/guides/bricks.md, without systemd. Each test goes on from the last. */
 
 const all = [1, 2, 3, 4];
 /** The machine of each brick. Machine m has the address 127.0.NETWORK.m. */
