@@ -8,7 +8,7 @@ import { type SetupOptions, wishesOf } from "../../tools/endisk/setup/wishes.ts"
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { qemuIo } from "../harness/run-tool-io.ts";
 
-/** "Change a machine" of docs/guides/bricks.md, without systemd. Each test goes on from the last. */
+/** Changes machines as docs/guides/bricks.md says, without systemd. The tests run in order. */
 
 const all = [1, 2, 3, 4];
 /** The machine of each brick. Machine m has the address 127.0.NETWORK.m. */
