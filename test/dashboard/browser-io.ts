@@ -1,6 +1,13 @@
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
+import { AxeBuilder } from "@axe-core/playwright";
+import {
+  type Browser,
+  type BrowserContext,
+  chromium,
+  type Page,
+  type Request,
+} from "playwright-core";
 import { hangMsMax } from "../harness/wait-io.ts";
 
 /** Runs a headless Chromium, which contacts only the page's own server. */
@@ -122,4 +129,14 @@ export async function startWorkMeter(page: Page): Promise<() => Promise<number>>
     const { metrics } = await devtools.send("Performance.getMetrics");
     return metrics.find(({ name }) => name === "TaskDuration")!.value * 1000;
   };
+}
+
+/** The sample cluster answers the dry run that comes before a change. */
+export const isChange = (request: Request) =>
+  request.method() === "POST" && request.postDataJSON().dryRun === undefined;
+
+export async function accessibilityFaults(page: Page): Promise<string[]> {
+  const tags = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"];
+  const { violations } = await new AxeBuilder({ page }).withTags(tags).analyze();
+  return violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html).join(" ")}`);
 }
