@@ -475,6 +475,13 @@ export const machineMutants: readonly Mutant[] = [
       instead: "false",
       scenario: "a chunk's only copy on a second machine is never dropped as surplus",
     },
+    {
+      name: "full machines: a correction leaves out a draining brick's needed copy",
+      file: "brick/upkeep/gc/mark-page.ts",
+      text: "needsDrainingCopy(state, having, copies)",
+      instead: "false",
+      scenario: "a copy that is found on a draining brick is listed only if the chunk needs it",
+    },
   ]),
   ...inFile("test/sim/api/fit.test.ts", [
     {

@@ -225,6 +225,20 @@ test("a chunk's only copy on a second machine is never dropped as surplus", () =
   assert.ok(namedAfter({ ...state, bricks }, [1, 2, 3, 4]).includes(4));
 });
 
+test("a copy that is found on a draining brick is listed only if the chunk needs it", () => {
+  const listedAfter = (layout: string, having: number[]) => {
+    const plain = withLayout(stateOf(5), layout);
+    const bricks = { ...plain.bricks, 1: { ...plain.bricks[1]!, status: "draining" as const } };
+    const page = new MarkPage();
+    page.add({ ...owned(7), holders: [2, 3] }, 3);
+    for (const brick of [2, 3, 1, 4]) page.noteAnswer(brick, [owned(7)], [having.includes(brick)]);
+    return page.corrections({ ...plain, bricks })[0]?.holders.toSorted();
+  };
+  assert.deepEqual(listedAfter("abcde", [1, 2, 3, 4]), [2, 3, 4]);
+  assert.deepEqual(listedAfter("abcde", [1, 2, 3]), [1, 2, 3]);
+  assert.deepEqual(listedAfter("abbbc", [1, 2, 3, 4]), [1, 2, 3, 4]);
+});
+
 test("a correction never names more bricks than a record can hold", () => {
   const state = withLayout(stateOf(10), "aaaaaaaabb");
   const pins = [1, 2, 3, 4, 5, 6, 7, 8];

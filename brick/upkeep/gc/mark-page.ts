@@ -171,7 +171,10 @@ export class MarkPage {
         continue;
       }
       if (lacking.length === 0 && having.every((brick) => holders.has(brick))) continue;
-      found.push({ key, owner, holders: [...having, ...away].slice(0, holdersMax), surplus: 0 });
+      // Repair passes over a chunk that has its copies, so it would never unlist a draining brick.
+      const isWhole = staying.length >= copies && !needsDrainingCopy(state, having, copies);
+      const listed = [...(isWhole ? staying : having), ...away];
+      found.push({ key, owner, holders: listed.slice(0, holdersMax), surplus: 0 });
     }
     return found;
   }
