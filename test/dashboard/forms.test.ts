@@ -259,13 +259,18 @@ test("refusals name the form's fields, and a quota reopens as it was typed", asy
   await said("IOPS: 0 must be more than 0.");
 });
 
-test("each allowed host has its own commands, and a name is given to one host only", async () => {
+test("each allowed host has its own commands, and two hosts of one name are told apart", async () => {
   await open("/hosts");
   await press("Add host");
   await field("Its name").fill("hr1");
   await field("Its iSCSI name").fill("iqn.2026-11.example:hr2");
   await press("Add host");
-  await said("host iqn.2026-11.example:hr1 is called hr1 already");
+  await press("Done");
+  await press("More for hr1 (iqn.2026-11.example:hr2)");
+  await press("Remove");
+  await page.getByText("Remove hr1 (iqn.2026-11.example:hr2)?").waitFor();
+  await press("Remove");
+  await page.getByRole("button", { name: "More for hr1", exact: true }).waitFor();
   await open("/volumes/pay/attach");
   await press("QEMU");
   for (const host of ["hr1", "ex"]) {

@@ -54,7 +54,7 @@ interface Login {
 /** Whether libiscsi, which uses CHAP with MD5, can log in and send an INQUIRY. */
 async function canLogIn(login: Login): Promise<boolean> {
   const { name, secret, volume, lun, brick } = login;
-  const account = secret === undefined ? "" : `${userOf(name ?? host)}%${secret}@`;
+  const account = secret === undefined ? "" : `user%${secret}@`;
   const mutual = login.target === undefined ? "" : mutualPart(login.target);
   const path = `${targetOf(volume ?? "disk0")}/${lun ?? 0}${mutual}`;
   const url = `iscsi://${account}${cluster.portal(brick ?? 1)}/${path}`;
@@ -79,8 +79,7 @@ function secretFile(name: string, secret: string, mode = 0o600): string {
 }
 
 /** Credentials for libiscsi 1.19, which supports only MD5. */
-const md5 = (name: string) => ["--chap-user", userOf(name), "--weakest", "md5"];
-const userOf = (name: string) => (name === host ? "user" : name.split(":").at(-1)!);
+const md5 = ["--chap-user", "user", "--weakest", "md5"];
 
 test("a portal that is not on loopback admits no host until one is allowed", async () => {
   assert.equal(await canLogIn({}), false);
@@ -102,7 +101,7 @@ test("a CHAP secret must be long enough, and its file must be private", async ()
 
 test("one-way CHAP admits only the right host and secret, at every portal", async () => {
   const file = secretFile("host", secrets.host);
-  await done(["host", "add", host, ...md5(host), "--secret-file", file]);
+  await done(["host", "add", host, ...md5, "--secret-file", file]);
   assert.equal(await canLogIn({ secret: secrets.host }), false, "known, but not allowed");
   await done(["volume", "allow", "disk0", host]);
   assert.equal(await canLogIn({ secret: secrets.host }), true);
@@ -116,12 +115,12 @@ test("one-way CHAP admits only the right host and secret, at every portal", asyn
 test("in the target that all hosts share, each host sees only its own LUNs", async () => {
   const status = await cluster.status();
   const common = status.commonTarget.slice(targetOf("").length);
-  await done(["host", "add", other, ...md5(other), "--secret-file", "-"], secrets.other);
+  await done(["host", "add", other, ...md5, "--secret-file", "-"], secrets.other);
   await done(["volume", "allow", "disk1", other, "--lun", "3"]);
   const login = { name: other, secret: secrets.other, volume: common };
   assert.equal(await canLogIn({ ...login, lun: 3 }), true);
   assert.equal(await canLogIn({ secret: secrets.host, volume: common, lun: 3 }), false);
-  const portal = `iscsi://${userOf(other)}%${secrets.other}@${cluster.portal(1)}`;
+  const portal = `iscsi://user%${secrets.other}@${cluster.portal(1)}`;
   const { output } = await runTool("iscsi-ls", ["-i", other, portal]);
   assert.match(output, new RegExp(`Target:${status.commonTarget} `));
   assert.doesNotMatch(output, new RegExp(targetOf("disk1")));
@@ -130,7 +129,7 @@ test("in the target that all hosts share, each host sees only its own LUNs", asy
 
 test("a host that offers only MD5 is refused if its account requires SHA-256", async () => {
   await done(
-    ["host", "add", other, "--replace", "--chap-user", userOf(other), "--secret-file", "-"],
+    ["host", "add", other, "--replace", "--chap-user", "user", "--secret-file", "-"],
     secrets.other,
   );
   assert.equal(await canLogIn({ name: other, secret: secrets.other, volume: "disk1" }), false);
@@ -157,7 +156,7 @@ test("a secret cannot be shared by two hosts, or by a host and the target", asyn
   const own = secretFile("target", secrets.target);
   const right = ["--mutual-user", "disks", "--mutual-secret-file", own];
   await done(
-    ["host", "add", other, "--replace", ...md5(other), ...right, "--secret-file", "-"],
+    ["host", "add", other, "--replace", ...md5, ...right, "--secret-file", "-"],
     secrets.other,
   );
 });
@@ -171,18 +170,13 @@ test("with mutual CHAP, the target authenticates itself if the host requests it"
 
 test("a generated secret allows a login, and `host show` does not reveal it", async () => {
   const name = "iqn.2026-11.test:generated";
-  const made = JSON.parse(await done(["host", "add", name, ...md5(name), "--generate", "--json"]));
+  const made = JSON.parse(await done(["host", "add", name, ...md5, "--generate", "--json"]));
   printed.pop();
   assert.match(made.secret, /^[A-Za-z0-9_-]{16}$/);
   await done(["volume", "allow", "disk1", name]);
   assert.equal(await canLogIn({ name, secret: made.secret, volume: "disk1" }), true);
   const { connected: _, ...shown } = JSON.parse(await done(["host", "show", name, "--json"]));
-  assert.deepEqual(shown, {
-    name,
-    chapUser: "generated",
-    weakest: "md5",
-    volumes: [{ name: "disk1" }],
-  });
+  assert.deepEqual(shown, { name, chapUser: "user", weakest: "md5", volumes: [{ name: "disk1" }] });
 });
 
 test("discovery requires its own CHAP credentials, if any are configured", async () => {
@@ -191,7 +185,7 @@ test("discovery requires its own CHAP credentials, if any are configured", async
     const { output } = await runTool("iscsi-ls", ["-i", host, portal]);
     return output.includes(targetOf("disk0"));
   };
-  await done(["discovery", "chap", "set", ...md5(host), "--secret-file", "-"], "Zq7-for-discovery");
+  await done(["discovery", "chap", "set", ...md5, "--secret-file", "-"], "Zq7-for-discovery");
   assert.equal(await found("user%Zq7-for-discovery@"), true);
   assert.equal(await found(`user%${secrets.host}@`), false);
   await done(["discovery", "chap", "clear"]);
@@ -246,7 +240,7 @@ test("no secret appears in files, logs, command lines, metrics or output", async
 
 test("the command line of a running `host add` does not contain the secret", async () => {
   const file = secretFile("host-again", secrets.host);
-  const args = ["host", "add", host, "--replace", ...md5(host), "--secret-file", file];
+  const args = ["host", "add", host, "--replace", ...md5, "--secret-file", file];
   // Frozen bricks keep the command running until its command line has been read.
   for (const brick of [1, 2]) cluster.signal(brick, "SIGSTOP");
   const running = runEndisk([...args, "--data", cluster.data]);

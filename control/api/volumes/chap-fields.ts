@@ -1,11 +1,9 @@
 import { z } from "zod";
-import { own } from "../../../brick/cluster/records/accounts.ts";
 import { chapAlgorithms } from "../../../brick/cluster/records/initiator-records.ts";
 import { canonicalName } from "../../../brick/logical-unit/iscsi-name.ts";
 import { initiatorName } from "../../state/hosts/access-schema.ts";
 import { chapUser } from "../../state/values.ts";
 import type { Admin } from "../admin/admin.ts";
-import { Refusal } from "../admin/refusal.ts";
 import { makeChapSecret, sealedChap, chapSecret as secret } from "../chap-secret.ts";
 
 /** What the routes that add a host share: its name, and its CHAP credentials. */
@@ -50,18 +48,6 @@ export function sealedCredentials(admin: Admin, initiator: string | null, given:
 
 /** The command that adds a host, and the secret if one had to be made. */
 export function hostAddition(admin: Admin, name: string, chap?: GivenChap, project?: string) {
-  if (chap?.user !== undefined) refuseNamesake(admin, name, chap.user, project ?? admin.project);
   const { record = null, secret } = chap === undefined ? {} : sealedCredentials(admin, name, chap);
   return { step: { type: "setInitiator", name, chap: record, project } as const, secret };
-}
-
-/** People know a host by its CHAP user. A host that shares one already may keep it. */
-function refuseNamesake({ state }: Admin, name: string, user: string, project?: string): void {
-  if (own(state.initiators, name)?.chap?.user === user) return;
-  const other = Object.values(state.initiators).find(
-    (host) => host.chap?.user === user && host.project === project,
-  );
-  if (other === undefined) return;
-  const message = `cannot add host ${name}: host ${other.name} is called ${user} already; choose another name as its CHAP user`;
-  throw new Refusal("exists", message);
 }

@@ -2,9 +2,9 @@ import type { Host } from "../../../api/resources/cluster-resources.ts";
 
 const byTitle = new Intl.Collator("en", { numeric: true });
 
-/** Sorts hosts by their display names, with numbers in numeric order. */
+/** Sorts hosts by their short names, with numbers in numeric order. */
 export function sortedHosts(hosts: readonly Host[]): Host[] {
-  return hosts.toSorted((a, b) => byTitle.compare(hostTitle(a), hostTitle(b)));
+  return hosts.toSorted((a, b) => byTitle.compare(shortName(a), shortName(b)));
 }
 
 /** Whether the host has no record, but only grants with secrets of their own. */
@@ -12,14 +12,14 @@ export function hasOnlyGrants({ chapUser, volumes }: Host): boolean {
   return chapUser === undefined && volumes.length > 0 && volumes.every((grant) => grant.ownSecret);
 }
 
-/** A host's display name: its CHAP user, else its alias, else its iSCSI name. */
-export function hostTitle({ name, chapUser, alias }: Pick<Host, "name" | "chapUser" | "alias">) {
+/** A host's CHAP user, else its alias, else its iSCSI name. Show it only beside the iSCSI name. */
+export function shortName({ name, chapUser, alias }: Pick<Host, "name" | "chapUser" | "alias">) {
   return chapUser !== undefined && chapUser !== name ? chapUser : (alias ?? name);
 }
 
-/** The name in a list to choose from. Hosts of different projects may have the same title. */
-export function choiceTitle(host: Host, all: readonly Host[]): string {
-  const title = hostTitle(host);
-  const isShared = all.some((other) => other !== host && hostTitle(other) === title);
+/** A name that none of `all` has, though several hosts may share a CHAP user or an alias. */
+export function hostTitle(host: Host, all: readonly Host[]): string {
+  const title = shortName(host);
+  const isShared = all.some((other) => other.name !== host.name && shortName(other) === title);
   return isShared ? `${title} (${host.name})` : title;
 }

@@ -4,15 +4,26 @@ import { html } from "../parts/html.ts";
 import { Menu } from "../parts/menu.ts";
 import { tag } from "../parts/notice.ts";
 import { counted } from "../text/words.ts";
-import { hasOnlyGrants, hostTitle } from "./host-name.ts";
+import { hasOnlyGrants, shortName } from "./host-name.ts";
 
 export type HostVerb = "secret" | "remove";
 
+export interface HostDialogProps {
+  readonly host: Host;
+  readonly title: string;
+  readonly onClose: () => void;
+}
+
 const volumesMax = 3;
 
-export function hostRow(host: Host, mayChange: boolean, ask: (verb: HostVerb) => void) {
+export function hostRow(
+  host: Host,
+  title: string,
+  mayChange: boolean,
+  ask: (verb: HostVerb) => void,
+) {
   const { name, volumes, connected, chapUser, weakest } = host;
-  const title = hostTitle(host);
+  const short = shortName(host);
   const used = [...new Set(connected.map(({ volume }) => volume))];
   const items = [
     { text: "New secret", act: () => ask("secret") },
@@ -21,7 +32,7 @@ export function hostRow(host: Host, mayChange: boolean, ask: (verb: HostVerb) =>
   const isKnown = chapUser !== undefined || volumes.length > 0;
   const proof = chapUser === undefined ? "None" : weakest === "md5" ? "CHAP, MD5" : "CHAP";
   return html`<tr key=${name}>
-    <th scope="row">${title}${title !== name && html`<small>${name}</small>`}</th>
+    <th scope="row">${short}${short !== name && html`<small>${name}</small>`}</th>
     <td>${volumeLinks(isKnown ? volumes.map((volume) => volume.name) : used)}</td>
     <td>${
       used.length > 0

@@ -7,16 +7,22 @@ import { emptyPanel, whenLoaded } from "../parts/empty.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
 import { AddHost } from "./add-host.ts";
-import { sortedHosts } from "./host-name.ts";
+import { hostTitle, sortedHosts } from "./host-name.ts";
 import { type HostVerb, hostRow } from "./host-row.ts";
 import { NewSecret } from "./new-secret.ts";
 import { RemoveHost } from "./remove-host.ts";
+
+interface Asked {
+  readonly host: Host;
+  readonly title: string;
+  readonly verb: HostVerb;
+}
 
 export function HostsPage() {
   const { live, mayChange } = usePage();
   const [changes, setChanges] = useState(0);
   const [isAdding, setAdding] = useState(false);
-  const [asked, ask] = useState<{ host: Host; verb: HostVerb } | null>(null);
+  const [asked, ask] = useState<Asked | null>(null);
   useTitle("Hosts");
   const connections = Object.values(live.volumes).flatMap(({ name, connected }) =>
     connected.map(({ host, brick }) => `${name} ${host} ${brick}`),
@@ -40,17 +46,19 @@ export function HostsPage() {
         : html`<section class="panel">${whenLoaded(hosts, (list) => table(list, mayChange, ask))}</section>`
     }
     ${isAdding && html`<${AddHost} onClose=${onClose} />`}
-    ${asked?.verb === "secret" && html`<${NewSecret} host=${asked.host} onClose=${onClose} />`}
-    ${asked?.verb === "remove" && html`<${RemoveHost} host=${asked.host} onClose=${onClose} />`}
+    ${asked?.verb === "secret" && html`<${NewSecret} host=${asked.host} title=${asked.title} onClose=${onClose} />`}
+    ${asked?.verb === "remove" && html`<${RemoveHost} host=${asked.host} title=${asked.title} onClose=${onClose} />`}
   </div>`;
 }
 
-type Ask = (asked: { host: Host; verb: HostVerb }) => void;
-
-function table(hosts: readonly Host[], mayChange: boolean, ask: Ask) {
+function table(hosts: readonly Host[], mayChange: boolean, ask: (asked: Asked) => void) {
+  const row = (host: Host) => {
+    const title = hostTitle(host, hosts);
+    return hostRow(host, title, mayChange, (verb) => ask({ host, title, verb }));
+  };
   return html`<table class="table hosts">
     <thead><tr><th scope="col">Host</th><th scope="col">May use</th><th scope="col">State</th>
       <th scope="col">Authentication</th><td></td></tr></thead>
-    <tbody>${sortedHosts(hosts).map((host) => hostRow(host, mayChange, (verb) => ask({ host, verb })))}</tbody>
+    <tbody>${sortedHosts(hosts).map(row)}</tbody>
   </table>`;
 }

@@ -3,7 +3,7 @@ import { change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
-import { choiceTitle, hasOnlyGrants, hostTitle, sortedHosts } from "../hosts/host-name.ts";
+import { hasOnlyGrants, hostTitle, sortedHosts } from "../hosts/host-name.ts";
 import { addedHost, emptyHost, HostFields, hostFields } from "../hosts/new-host.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html, typed } from "../parts/html.ts";
@@ -36,7 +36,7 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
   });
   const onDone = ({ secret }: { secret?: string }) => {
     const made = isNew ? addedHost(input, secret!) : null;
-    const title = made?.user ?? hostTitle(known.find((host) => host.name === to)!);
+    const title = made?.user ?? hostTitle(known.find((host) => host.name === to)!, known);
     say(`${title} may use ${volume}`);
     if (made === null) onClose();
     else go(`${volumePath(volume)}/attach`, { newHost: made });
@@ -52,7 +52,7 @@ export function AllowHost({ volume, onClose }: { volume: string; onClose: () => 
         <select id="allow-host" class="field"
           onChange=${(event: Event) => choose(typed(event))}>
           <option value="">A new host</option>
-          ${sortedHosts(known).map((host) => html`<option value=${host.name}>${choiceTitle(host, known)}</option>`)}
+          ${sortedHosts(known).map((host) => html`<option value=${host.name}>${hostTitle(host, known)}</option>`)}
         </select></div>`
     }
     ${isNew && html`<${HostFields} input=${input} nameField="to" onInput=${setInput} />`}

@@ -5,7 +5,7 @@ import { bestPortalOf } from "../cluster/portals.ts";
 import { type HostSystem, type NewHost, usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { useTitle } from "../frame/title.ts";
-import { choiceTitle } from "../hosts/host-name.ts";
+import { hostTitle } from "../hosts/host-name.ts";
 import { knowsOnlyMd5, systemChoice } from "../hosts/new-host.ts";
 import { CodeBlock } from "../parts/code-block.ts";
 import { whenLoaded } from "../parts/empty.ts";
@@ -88,7 +88,7 @@ export function AttachPage({ name, newHost: added }: AttachPageProps) {
 /** How an allowed host logs in. A project's user is not told that of a host from outside it. */
 function loginOf({ allowed }: Volume, host: string, known: readonly Host[]) {
   const record = known.find(({ name }) => name === host);
-  const title = record === undefined ? host : choiceTitle(record, known);
+  const title = record === undefined ? host : hostTitle(record, known);
   if (allowed.some((grant) => grant.host === host && grant.ownSecret)) {
     return { host, title, user: host, lacksMd5: true };
   }

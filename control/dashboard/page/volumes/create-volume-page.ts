@@ -7,7 +7,7 @@ import { usePage } from "../frame/page-context.ts";
 import { volumePath } from "../frame/places.ts";
 import { ProjectChoice } from "../frame/project-choice.ts";
 import { useTitle } from "../frame/title.ts";
-import { choiceTitle, sortedHosts } from "../hosts/host-name.ts";
+import { hostTitle, sortedHosts } from "../hosts/host-name.ts";
 import { addedHost, emptyHost, HostFields, hostFields } from "../hosts/new-host.ts";
 import { useChange } from "../parts/dialog.ts";
 import { loadingRows } from "../parts/empty.ts";
@@ -89,7 +89,7 @@ export function CreateVolumePage() {
         <${ClassChoice} chosen=${input.deviceClass ?? "none"}
           choose=${(deviceClass: ClassName) => setInput({ ...input, deviceClass })} />
         <fieldset><legend>Who may use it</legend><div class="checks">
-          ${known?.ok && sortedHosts(known.value.filter(isNamed)).map((host) => hostBox(host.name, choiceTitle(host, known.value)))}
+          ${known?.ok && sortedHosts(known.value.filter(isNamed)).map((host) => hostBox(host.name, hostTitle(host, known.value)))}
           ${hostBox(newHostChoice, "A new host")}
           </div>
           ${

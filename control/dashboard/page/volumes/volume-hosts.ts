@@ -3,7 +3,7 @@ import type { Volume } from "../../../api/resources/cluster-resources.ts";
 import { change } from "../cluster/api.ts";
 import { useList } from "../cluster/list.ts";
 import { usePage } from "../frame/page-context.ts";
-import { hostTitle } from "../hosts/host-name.ts";
+import { hostTitle, shortName } from "../hosts/host-name.ts";
 import { Confirm } from "../parts/dialog.ts";
 import { html } from "../parts/html.ts";
 import { icon } from "../parts/icon.ts";
@@ -30,8 +30,9 @@ export function VolumeHosts({ volume }: { volume: Volume }) {
   const hosts = useList("GET /v1/hosts", {}, [...names].join());
   const row = (host: string) => {
     const sessions = connected.filter((session) => session.host === host);
-    const known = hosts?.ok ? hosts.value.find((entry) => entry.name === host) : undefined;
-    const title = known === undefined ? host : hostTitle(known);
+    const all = hosts?.ok ? hosts.value : [];
+    const known = all.find((entry) => entry.name === host);
+    const [short, title] = known ? [shortName(known), hostTitle(known, all)] : [host, host];
     const grant = allowed.find((entry) => entry.host === host);
     const terms = [
       grant?.exclusive && "Exclusive",
@@ -42,7 +43,7 @@ export function VolumeHosts({ volume }: { volume: Volume }) {
     const bricks = [...new Set(sessions.map(({ brick }) => `brick ${brick}`))].sort();
     const items: MenuItem[] = [{ text: "Revoke access", isDanger: true, act: () => deny(host) }];
     return html`<tr key=${host}>
-      <th scope="row">${title}${title !== host && html`<small>${host}</small>`}
+      <th scope="row">${short}${short !== host && html`<small>${host}</small>`}
         ${terms.length > 0 && html`<small>${terms.join(" · ")}</small>`}</th>
       <td>${
         sessions.length > 0
