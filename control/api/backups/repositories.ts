@@ -237,10 +237,13 @@ async function withRecoveryFile(admin: Admin, name: string, isWritable = true) {
 
 /** The recovery file can be fetched until its key is confirmed, since it may not be saved yet. */
 export async function unconfirmedRecoveryFile(admin: Admin, name: string) {
-  if ((await freshRepository(admin, name)).isConfirmed) {
+  const found = await freshRepository(admin, name);
+  if (found.isConfirmed) {
     const message = `the key of repository ${name} is confirmed, so its recovery file is not shown again`;
     throw new Refusal("conflict", message);
   }
+  // This fails while the folder is not mounted. A new repository there would hide the fault.
+  await work(admin, found, { name: "list" });
   return withRecoveryFile(admin, name);
 }
 

@@ -165,6 +165,17 @@ test("a repeated restore request returns the same volume, unless the backup diff
   assert.equal((await order(restore, request)).wwn, wwn);
 });
 
+test("fetching a recovery file makes no repository below an empty mount point", async () => {
+  const { order, refusal, store } = await beginOperating(1, "another brick");
+  const fetch = "GET /v1/repositories/{name}/recovery-file";
+  const [name, address] = ["usb", "/mnt/usb"];
+  const made = await order("POST /v1/repositories", { name, address });
+  assert.deepEqual(await order(fetch, { name }), made);
+  store.repositories.backups.delete(address);
+  assert.match(await refusal(fetch, { name }), /there is no repository/);
+  assert.equal(store.repositories.backups.has(address), false);
+});
+
 test("repeating repository create returns the recovery file until the key is confirmed", async () => {
   const { operator, order, refusal } = await beginOperating(1, "another brick");
   const create = "POST /v1/repositories";
