@@ -78,8 +78,8 @@ export function changedRanges(
       else
         step.states.forEach((state, at) => void add(state, firstGrain + at, firstGrain + at + 1));
       const next = endGrain * grainBytes;
-      const isFull = ranges.length >= rangesMax || clock.nowMs() >= endMs;
-      if (isFull && next < volumeBytes) return { volumeBytes, ranges, next };
+      const mustStop = ranges.length >= rangesMax || clock.nowMs() >= endMs;
+      if (mustStop && next < volumeBytes) return { volumeBytes, ranges, next };
     }
     return { volumeBytes, ranges, next: undefined };
   });
