@@ -80,8 +80,8 @@ async function unpackDisks(deps: Deps, request: OvaRequest, held: AsyncDisposabl
     }
     if (disks.some(({ name }) => name === href)) throw new Error(`two disks are in ${href}`);
     const { file } = memberOf(href);
-    const packed = partsOf(href, stagingFor(), deps.signal, file);
-    const unpacked = isGzipped ? await stage(compose(packed, createGunzip())) : file;
+    const packed = isGzipped && file.createReadStream({ signal: deps.signal });
+    const unpacked = packed ? await stage(compose(packed, createGunzip())) : file;
     disks.push({ name: href, unpacked });
   }
   if (disks.length === 0) throw new Error("it has no disk");

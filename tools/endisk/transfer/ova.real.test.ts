@@ -68,6 +68,12 @@ test("an OVA that is damaged, cut short or incomplete is refused, with the cause
   await assert.rejects(open(), /truncated/i);
 });
 
+test('a packed disk that is called "-" is not read from standard input', async () => {
+  const descriptor = `${ovaMembers({ "a.gz": one })["vm.ovf"]}`.replace("a.gz", "-");
+  const members = { "vm.ovf": Buffer.from(descriptor), "-": gzipSync(one) };
+  assert.deepEqual((await open(members)).texts, ["one"]);
+});
+
 test("a disk in an OVA cannot name a file of this machine", async () => {
   const descriptor = `${await vmdkOf("key", "monolithicFlat")}`;
   const thief = Buffer.from(descriptor.replace("made-flat.vmdk", at("made-flat.vmdk")));
