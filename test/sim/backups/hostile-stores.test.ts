@@ -259,9 +259,11 @@ test("a repository is created only in an empty place, and a refusal leaves nothi
     );
   const before = [used!.received.length, foreign!.received.length];
   assert.match(await create("/srv/0"), /is repository r0 already/);
-  assert.match(await create("/srv/0", 2), /is not empty/);
+  assert.match(await create("/srv/0", 2), /is repository r0 already/);
   assert.match(await create("/srv/1"), /is not empty, it has .*invoice/);
   assert.match(await create("/srv/2"), /it is read-only/);
+  for (const [name, object] of used!.objects) readOnly!.objects.set(name, object);
+  assert.match(await create("/srv/2"), /is not empty/, "it holds a copy of a repository");
   assert.deepEqual([used!.received.length, foreign!.received.length], before);
   assert.equal(used!.removed.size + foreign!.removed.size, 0);
   assert.equal((await site.cluster.api("GET /v1/repositories")).items.length, 1);
