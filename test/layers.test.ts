@@ -290,9 +290,10 @@ const cores = [
   "iscsi/session/text-exchange.ts",
   "iscsi/wire/",
 ];
-/** The files in those folders that drive a state machine or declare reads, and so may wait. */
+/** The files in those folders that drive a state machine or read a snapshot, and so may wait. */
 const coreDrivers = [
   "brick/cluster/snapshot-source",
+  "brick/cluster/snapshot-walk",
   "brick/map/replica/log-merges",
   "brick/map/replica/recovery",
   "control/health/quorum",
