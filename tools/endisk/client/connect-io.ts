@@ -7,8 +7,8 @@ import { type ClusterOptions, findCluster, givenAddresses } from "./find-cluster
 import { startingBricks } from "./starting-bricks-io.ts";
 
 /**
- * A command calls its cluster with the token file that ENDISK_API_TOKEN_FILE names, and else with the
- * cluster secret. --data overrides the variable, as it does ENDISK_API.
+ * A command calls its cluster with the token file that ENDISK_API_TOKEN_FILE names, and else with
+ * the cluster secret. --data overrides the variable, as it does ENDISK_API.
  */
 
 /** How long a command waits for a local brick that is still starting. */
