@@ -44,7 +44,11 @@ const subjects = [
   ["snapshots", "snapshots", /^(?:snapshot|schedule|journal|mount|unmount)/],
   ["backups", "backups", /^(?:backup|repositor)/],
   ["mirrors", "sites and mirrors", /^(?:site|mirror)/],
-  ["monitoring", "notifications and monitoring", /^(?:notify|receiver|disk-health|scrape|trace)/],
+  [
+    "monitoring",
+    "notifications and monitoring",
+    /^(?:status|space|top|traffic|event|job|notify|receiver|disk-health|scrape|trace)/,
+  ],
   ["projects", "projects", /^project/],
   [
     "access",
