@@ -21,15 +21,13 @@ async function begin(count: number) {
   // Each call gets a new worker, since an idle one's process ends.
   const worker = (openCache = async () => cache) => new LocalWorker({ ...deps, openCache });
   const volume = new MemoryVolume(1, MiB);
-  const backUp = (number: number) =>
-    worker().run(access, {
+  const backUp = (number: number, takenMs = number, base = "", running = worker()) =>
+    running.run(access, {
       clusterId,
-      snapshot: { id: idOf(number), name: "s", takenMs: number, volumeCount: 1 },
+      snapshot: { id: idOf(number), name: "s", takenMs, volumeCount: 1 },
       ...{ isScheduled: true, rateBytes: 0, report: () => {}, confirm: async () => true },
       signal: new AbortController().signal,
-      volumes: [
-        { uuid: idOf(1), name: "payroll", base: "", source: volume.snapshot().since(null) },
-      ],
+      volumes: [{ uuid: idOf(1), name: "payroll", base, source: volume.snapshot().since(null) }],
     });
   await backUp(1);
   const { record } = (await repository.backups())[0]!;
@@ -47,7 +45,12 @@ async function begin(count: number) {
   };
   const object = (number: number) =>
     store.objects.get(repository.objects.storedName(backupsFolder + idOf(number)))!;
-  return { worker, access, cache, backUp, opened, object };
+  /** Flips a bit of the record of the backup that was taken then. Size and date stay. */
+  const rot = async (takenMs: number) => {
+    const { backup } = (await worker().list(access)).find((it) => it.takenMs === takenMs)!;
+    store.objects.get(repository.objects.storedName(backupsFolder + backup))!.bytes[100]! ^= 1;
+  };
+  return { rot, worker, access, cache, backUp, opened, object };
 }
 
 test("among 480 backups, each operation opens only the records that it needs", async () => {
@@ -58,7 +61,7 @@ test("among 480 backups, each operation opens only the records that it needs", a
     ["backup", () => backUp(1000), 1],
     ["restore", () => worker().open(access, idOf(7)), 1],
     ["deletion", () => worker().remove(access, idOf(8)), 0],
-    ["retention", () => worker().expire(access, kept), 1],
+    ["retention", () => worker().expire(access, kept), 2],
     ["list", async () => assert.equal((await worker().list(access)).length, 478), 0],
   ];
   for (const [name, operate, count] of operations) {
@@ -76,6 +79,27 @@ test("a record that has changed is listed as damaged, and a rotten one after a c
   assert.deepEqual(await damaged(), [idOf(3)]);
   await worker().verify(access, 0.01);
   assert.deepEqual(await damaged(), [idOf(3), idOf(4)]);
+});
+
+test("a record that has rotted displaces no sound backup, and is listed as damaged", async () => {
+  const { worker, access, backUp, rot } = await begin(2);
+  const day = 86_400_000;
+  for (const number of [3, 4]) await backUp(number, number * day);
+  await rot(3 * day);
+  await worker().expire(access, { clusterId, uuids: [idOf(1)], keep: { daily: 2 }, used: [] });
+  const left = (await worker().list(access)).map(({ takenMs, digest }) => digest && takenMs);
+  assert.deepEqual(left, [4 * day, 2, ""]);
+});
+
+test("a backup does not build on a record that has rotted, and reports it", async () => {
+  const { worker, access, backUp, rot } = await begin(2);
+  const { digest } = (await worker().list(access))[0]!;
+  await rot(2);
+  const running = worker();
+  await backUp(3, 3, digest, running);
+  assert.match(running.troubles.of(access, "damage"), /^backups.* is damaged/);
+  const digests = (await worker().list(access)).map((it) => it.digest);
+  assert.deepEqual(digests, [digest, digest, ""]);
 });
 
 test("the cache shows no volume's name, and backups are listed without it", async () => {

@@ -7,7 +7,8 @@ import type { StoredObject } from "./store/backup-store.ts";
  * A backup's name tells neither its volume nor its time, so most operations need all records. In S3
  * each would be a request. A record never changes, so the brick keeps a copy beside its index of
  * blocks (known-blocks.ts). The store's listing still decides which backups exist, and a copy
- * counts only while the object has the size and date that it had.
+ * counts only while the object has the size and date that it had. Rot changes neither. So the daily
+ * verification, a restore, the base of a backup and a deletion by retention read the store itself.
  *
  *     "r" name of a backup -> tag[16], its record, encrypted for that name, size and date
  */
@@ -47,6 +48,10 @@ export class RecordCache {
     const text = Buffer.concat([cipher.update(record), cipher.final()]);
     const value = Buffer.concat([cipher.getAuthTag(), text]);
     this.#write(() => [{ key: keyOf(object.name), value }]);
+  }
+
+  evict(names: readonly string[]): void {
+    this.#write(() => names.map((name) => ({ key: keyOf(name), value: null })));
   }
 
   /** Evicts the copies of all other backups. */

@@ -159,12 +159,6 @@ export class Repository {
     return found.map(({ name, value }) => ({ name, record: null, ...value }));
   }
 
-  /** Lets the next listing read all other records again, so that it shows their damage. */
-  async trustOnly(backups: readonly ListedBackup[]): Promise<void> {
-    const names = backups.filter(({ record }) => record !== null).map(({ name }) => name);
-    (await this.#deps.openRecords?.())?.keepOnly(new Set(names));
-  }
-
   async #readCached<Value>(
     isWanted: (name: string) => boolean,
     decode: (bytes: Buffer) => Value | null,
@@ -200,8 +194,12 @@ export class Repository {
     return (await this.objects.get(name))?.bytes;
   }
 
+  /** Reads past the cache. That forgets what has rotted, so that listings show the damage too. */
   async #records(names: readonly string[]): Promise<ListedBackup[]> {
     const found = await this.#readAll(names, decodeBackup);
+    const sound = new Set(found.filter(({ value }) => value !== null).map(({ name }) => name));
+    const others = names.filter((name) => name.startsWith(backupsFolder) && !sound.has(name));
+    if (others.length > 0) (await this.#deps.openRecords?.())?.evict(others);
     return found.map(({ name, value }) => ({ name, record: value }));
   }
 

@@ -1,3 +1,4 @@
+import type { WithCalendar } from "../cluster/records/calendar.ts";
 import {
   type Aged,
   type KeepRule,
@@ -140,7 +141,7 @@ export async function unlessDenied(change: Promise<void>): Promise<void> {
   }
 }
 
-export interface Retention extends WithGrace {
+export interface Retention extends WithGrace, WithCalendar {
   readonly keep: KeepRule;
   /** The cluster's time. */
   readonly nowMs?: number;
@@ -164,16 +165,29 @@ export type BackupsLeft = readonly {
   readonly due: readonly string[];
 }[];
 
+interface VolumeChoice {
+  readonly clusterId: string;
+  readonly uuids: readonly string[];
+}
+
 /**
  * Deletes the backups that a schedule has made of these volumes, and no longer keeps. The backup of
  * a volume that was made last, locked backups and backups in use are never deleted.
  */
 export async function expireBackups(
   repository: Repository,
-  { clusterId, uuids }: { readonly clusterId: string; readonly uuids: readonly string[] },
+  volumes: VolumeChoice,
   retention: Retention,
 ): Promise<BackupsLeft> {
-  const listed = await listBackups(repository);
+  return expireListed(repository, await listBackups(repository), volumes, retention);
+}
+
+async function expireListed(
+  repository: Repository,
+  listed: readonly NamedBackup[],
+  { clusterId, uuids }: VolumeChoice,
+  retention: Retention,
+): Promise<BackupsLeft> {
   const leftAmong = (left: readonly NamedBackup[], due: readonly string[] = []) =>
     Object.keys(retention.known ?? {}).map((uuid) => {
       const found = backupsOf(left, clusterId, uuid).map(({ name }) => backupIdOf(name));
@@ -202,9 +216,33 @@ export async function expireBackups(
     .filter(isMeant)
     .flatMap(({ name }) => [name, ...(locks.get(name)?.names ?? [])]);
   if (names.length === 0) return leftAmong(listed, due);
+  const rotten = await rottenSurvivors(repository, ours, names);
+  if (rotten.size > 0) {
+    const sound = listed.filter(({ name }) => !rotten.has(name));
+    return expireListed(repository, sound, { clusterId, uuids }, retention);
+  }
   const isRemoved = (await unlessLocked(repository.objects.remove(names))) !== null;
   const rest = listed.filter(({ name }) => !names.includes(name));
   return leftAmong(isRemoved ? rest : await listBackups(repository), due);
+}
+
+/**
+ * The list may come from the cache, and a record that has rotted must not displace a sound backup.
+ * Returns those that cannot be read, among the backups left to the volumes that lose the `doomed`.
+ */
+async function rottenSurvivors(
+  repository: Repository,
+  backups: readonly NamedBackup[],
+  doomed: readonly string[],
+): Promise<Set<string>> {
+  const isDoomed = ({ name }: NamedBackup) => doomed.includes(name);
+  const losing = new Set(backups.filter(isDoomed).map(({ record }) => record.volume.uuid));
+  const left = backups.filter((it) => losing.has(it.record.volume.uuid) && !isDoomed(it));
+  const names = new Set(left.map(({ name }) => name));
+  for (const { name, record } of await repository.backups((name) => names.has(name))) {
+    if (record !== null) names.delete(name);
+  }
+  return names;
 }
 
 /**

@@ -72,6 +72,15 @@ export const restoreMutants: readonly Mutant[] = [
       scenario: ownData,
     },
   ]),
+  ...inFile("brick/backup/record-cache.test.ts", [
+    {
+      name: "retention counts a cached record that has rotted in the store",
+      file: "brick/backup/retention.ts",
+      text: "rotten.size > 0",
+      instead: "false",
+      scenario: "a record that has rotted displaces no sound backup, and is listed as damaged",
+    },
+  ]),
   ...inFile("test/sim/api/fit.test.ts", [
     {
       name: "policy: a restore ignores other restores",

@@ -210,7 +210,6 @@ export class LocalWorker implements BackupWorker {
     const notedCount = this.#damageCounts.get(placeKey(access));
     const verified = await this.#with(access, async (repository) => {
       const { readBytes, ...found } = await verifyBackups(repository, share, turn, random);
-      await repository.trustOnly(found.checked);
       const checked = await describeBackups(repository, found.checked);
       const ids = new Set(found.damaged.map(backupIdOf));
       return { readBytes, checked, damaged: checked.filter(({ backup }) => ids.has(backup)) };
