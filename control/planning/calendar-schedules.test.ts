@@ -2,13 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Calendar, longestGapMs } from "../../brick/cluster/records/calendar.ts";
 import { retainedBy } from "../../brick/cluster/records/keep-rule.ts";
+import { advanceTime } from "../state/cluster-machine.ts";
 import type { Command } from "../state/commands.ts";
 import { schedulesOf } from "../state/schedules/schedules.ts";
 import { BackupScene, offsite } from "../state/testing/backup-scene.ts";
 import { red } from "../state/testing/snapshot-scene.ts";
 import { firstWallMs } from "../state/testing/test-cluster.ts";
 import { runAfter } from "./calendar-runs.ts";
-import { isDue, nextRunMs } from "./schedule-planner.ts";
+import { isDue, nextRunMs, snapshotsDue } from "./schedule-planner.ts";
 
 const hour = 3_600_000;
 const day = 24 * hour;
@@ -99,6 +100,18 @@ test("every kind of schedule waits for its calendar, and a new retention drops n
     scene.ok(setting({}));
     assert.equal(schedulesOf(scene.state)[0]!.calendar, undefined);
   }
+});
+
+test("a run is not repeated if it ends under a leader whose date is a little earlier", () => {
+  const scene = new BackupScene();
+  scene.ok(kinds[0]!({ calendar: nightly }));
+  const next = () => nextRunMs(schedulesOf(scene.state)[0]!, scene.state.wallTimeMs);
+  const runMs = next();
+  scene.wait(runMs - scene.state.wallTimeMs);
+  const id = scene.begin(snapshotsDue(scene.state, runMs)[0]!.name, [red], "scheduled");
+  scene.state = advanceTime(scene.state, scene.state.clusterTimeMs + 500, runMs - 1500);
+  scene.ok({ type: "endSnapshot", id, ok: true });
+  assert.equal(next(), runMs + day);
 });
 
 test("no command looks a zone up, and a leader that lacks the zone uses its stored offset", (t) => {

@@ -211,10 +211,21 @@ function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Ap
     ? state.schedules
     : state.schedules.map((schedule) =>
         schedule.uuids.some((uuid) => volumes[uuid] !== undefined)
-          ? { ...schedule, takenMs: state.wallTimeMs }
+          ? {
+              ...schedule,
+              takenMs: Math.max(state.wallTimeMs, schedule.calendar ? dueMsOf(cut) : 0),
+            }
           : schedule,
       );
   return done({ ...after, schedules, snapshots });
+}
+
+/**
+ * The date at which a leader found the scheduled snapshot due, which its name has. The next leader's
+ * date may be a little earlier, and the calendar's run would then be due again.
+ */
+function dueMsOf({ name }: PendingSnapshot): number {
+  return Date.parse(name.slice(scheduledPrefix.length)) || 0;
 }
 
 function deleteSnapshots(state: ClusterState, { ids, why }: CommandOf<"deleteSnapshots">): Applied {
