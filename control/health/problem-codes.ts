@@ -86,6 +86,7 @@ export const problemTable = {
   quota_reached: ["warning", "A project has used up its quota, so its writes are refused."],
   limit_near: ["warning", "80 % of a limit are used, or of a tenant's share of it."],
   snapshot_late: ["warning", "A schedule could not take its snapshot for ten minutes."],
+  group_split: ["warning", "A group has too many volumes to be taken at one instant."],
   journals_short: ["warning", "Journals lost retention, because the bricks are nearly full."],
   journals_regrowing: ["info", "Journals lost retention, but there is space again."],
   repository_hanging: ["warning", "A repository's store does not answer."],

@@ -461,3 +461,19 @@ test("a group goes on after ten minutes without a volume that is at its limit of
   scene.wait(hour / 6);
   assert.deepEqual(sizes(), [1, 1]);
 });
+
+test("status names a group that has outgrown one snapshot, until a label divides it", () => {
+  for (const kind of [{}, hourly]) {
+    const scene = new Scene();
+    scene.state = { ...scene.state, level: 2 };
+    const claim = { project: "a", labels: { "kubernetes/namespace": "shop" } };
+    const told = () => scene.problems().filter((text) => text.startsWith("group_split"));
+    scene.ok(schedule({}, { hourly: 2 }, kind));
+    for (let at = 0; at < 64; at += 1) scene.add(`claim${at}`, claim);
+    assert.deepEqual(told(), []);
+    scene.add("last", claim);
+    assert.match(told().join(), /the 65 volumes in the group of claim0 are not taken at one/);
+    scene.ok({ type: "labelVolume", name: "last", set: { "schedule/group": "db" }, remove: [] });
+    assert.deepEqual(told(), []);
+  }
+});

@@ -48,6 +48,7 @@ const plainCodes: ReadonlySet<string> = new Set([
   "data_incomplete",
   "volume_nearly_full",
   "snapshot_late",
+  "group_split",
   "limit_near",
 ]);
 

@@ -117,6 +117,7 @@ const ofDisk0 = { repository: ids.repository, sinceMs: wallMs, fault: "access de
 
 const volumes = "volume disk0, volume other, deleted volume gone";
 const mirror = "volume disk0, mirror db, site oslo";
+const groupNames = Array.from({ length: 65 }, (_, at) => `part${at}`);
 const backedUp = "volume disk0, backups of disk0, backup schedule";
 const repository =
   "repository offsite, backup of disk0, backup of other, backups of disk0, backups of other, backup schedule";
@@ -248,6 +249,20 @@ export const plantedProblems: Record<ProblemCode, readonly [Plant, resources: st
   snapshot_late: [
     (facts) => withState(facts, { schedules: [{ ...facts.state.schedules[0]!, takenMs: 0 }] }),
     "volume disk0, snapshot schedule",
+  ],
+  group_split: [
+    (facts) => {
+      const [{ volumes }, labels] = [facts.state, { "schedule/group": "db" }];
+      const group = groupNames.map((name, at) => {
+        return [name, { ...volumes.other!, name, uuid: `${at}`.padStart(32, "e"), labels }];
+      });
+      const rule = { keep: { daily: 1 }, isProjectOwned: false, queue: {}, setMs: 0, begunMs: 0 };
+      return withState(facts, {
+        volumes: { ...volumes, ...Object.fromEntries(group) },
+        selectorSchedules: [{ id: "db", selector: { label: "schedule/group=db" }, ...rule }],
+      });
+    },
+    groupNames.map((name) => `volume ${name}`).join(", "),
   ],
   journals_short: [steps(shortened, nearlyFull), "journal of disk0"],
   journals_regrowing: [shortened, "journal of disk0"],

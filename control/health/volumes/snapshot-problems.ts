@@ -2,8 +2,14 @@ import { volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { isDue } from "../../planning/schedule-planner.ts";
 import { isShortOfSpace } from "../../state/bricks/free-space.ts";
 import { firstCopyObstacle } from "../../state/mirrors/mirror-rules.ts";
-import { queuedVolumes, selectorSchedulesOf } from "../../state/schedules/coverage.ts";
+import {
+  queuedVolumes,
+  selectedVolumes,
+  selectorSchedulesOf,
+} from "../../state/schedules/coverage.ts";
+import { oversizeGroups } from "../../state/schedules/groups.ts";
 import { type Schedule, schedulesOf } from "../../state/schedules/schedules.ts";
+import { snapshotVolumesMax } from "../../state/snapshots/snapshot-schema.ts";
 import { type Finding, type HealthInput, wallOf } from "../health-input.ts";
 
 /** A failed snapshot is retried every minute, so it is reported only after this delay. */
@@ -13,10 +19,10 @@ const reportedForMs = 24 * 3_600_000;
 /** The free share at which a shortage is over. It is high, as shortening journals frees some. */
 const relievedFreeShare = 1 / 4;
 
-/** Reports overdue scheduled snapshots, and journals that were shortened to free space. */
+/** Reports overdue snapshots, split groups, and journals that were shortened to free space. */
 export function snapshotProblems(facts: HealthInput): Finding[] {
   const late = schedulesOf(facts.state).flatMap((schedule) => lateSchedule(facts, schedule));
-  return [...late, ...lateInQueues(facts), ...shortJournals(facts)];
+  return [...late, ...lateInQueues(facts), ...splitGroups(facts), ...shortJournals(facts)];
 }
 
 function lateSchedule({ state, wallMs }: HealthInput, schedule: Schedule): Finding[] {
@@ -57,6 +63,25 @@ function lateSnapshot(name: string, uuids: readonly string[], sinceMs: number): 
     advice: `fix the other problems first; \`endisk snapshot create NAME --volume ${name}\` shows the cause`,
     because: ["starvation"],
   };
+}
+
+/** One finding for each project, from the schedules of both snapshots and backups. */
+function splitGroups({ state }: HealthInput): Finding[] {
+  const groups = selectorSchedulesOf(state).flatMap(({ selector }) =>
+    oversizeGroups(state, selectedVolumes(state, selector)),
+  );
+  return [...Map.groupBy(groups, ([first]) => first!.project).values()].map((own) => {
+    const [{ name }, { length }] = [own[0]![0]!, own[0]!];
+    return {
+      code: "group_split",
+      concerns: { volumes: [...new Set(own.flat().map(({ uuid }) => uuid))] },
+      subject: `volume ${name}`,
+      what: `the ${length} volumes in the group of ${name} are not taken at one instant`,
+      sinceMs: 0,
+      doing: `schedules take them in parts of ${snapshotVolumesMax}`,
+      advice: "give those that must fit together a label of their own: schedule/group=NAME",
+    };
+  });
 }
 
 function shortJournals(facts: HealthInput): Finding[] {

@@ -13,17 +13,27 @@ const groupKey = "schedule/group";
 
 /** Splits volumes into groups, in the order of their first members. Each fits into a snapshot. */
 export function groupsAmong(state: ClusterState, volumes: readonly VolumeRecord[]) {
-  if (!hasFeature(state, "scheduleGroups")) return volumes.map((volume) => [volume]);
-  // Tenants choose their labels, and must not be able to join the group of another.
-  const groups = Map.groupBy(volumes, (volume) => `${creatorOf(volume)}\n${groupOf(volume)}`);
-  return [...groups.values()].flatMap((group) =>
+  return wholeGroups(state, volumes).flatMap((group) =>
     Array.from({ length: Math.ceil(group.length / snapshotVolumesMax) }, (_, at) =>
       group.slice(at * snapshotVolumesMax, (at + 1) * snapshotVolumesMax),
     ),
   );
 }
 
-function groupOf(volume: VolumeRecord): string {
+/** The groups that no snapshot can hold, and that are taken in parts. */
+export function oversizeGroups(state: ClusterState, volumes: readonly VolumeRecord[]) {
+  if (volumes.length <= snapshotVolumesMax) return [];
+  return wholeGroups(state, volumes).filter(({ length }) => length > snapshotVolumesMax);
+}
+
+function wholeGroups(state: ClusterState, volumes: readonly VolumeRecord[]): VolumeRecord[][] {
+  if (!hasFeature(state, "scheduleGroups")) return volumes.map((volume) => [volume]);
+  // Tenants choose their labels, and must not be able to join the group of another.
+  return [...Map.groupBy(volumes, (it) => `${creatorOf(it)}\n${groupOf(it)}`).values()];
+}
+
+/** Names the volume's group among those of its tenant. */
+export function groupOf(volume: Pick<VolumeRecord, "uuid" | "name" | "project" | "labels">) {
   const { [groupKey]: named, "kubernetes/namespace": namespace } = volume.labels ?? {};
   if (named !== undefined) return `label ${named}`;
   const guest = guestOf(volume);

@@ -33,6 +33,7 @@ const harmlessCodes: ReadonlySet<string> = new Set<ProblemCode>([
   "limit_near",
   "too_few_bricks",
   "snapshot_late",
+  "group_split",
   "backup_failed",
   "backup_old",
   "backup_skipped",
