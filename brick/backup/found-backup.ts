@@ -26,6 +26,8 @@ export interface FoundBackup {
   snapshot: string;
   /** How many volumes that snapshot had, if several. */
   volumeCount?: number | undefined;
+  /** The id of the selector schedule that made the backup. */
+  schedule?: string | undefined;
   /** The volume's uuid in its cluster. */
   uuid: string;
 }
@@ -69,6 +71,7 @@ function describe(
     uuid: record?.volume.uuid ?? "",
     snapshot: record?.snapshot.id ?? "",
     ...(volumeCount > 1 && { volumeCount }),
+    ...(record?.schedule && { schedule: record.schedule }),
     sizeBytes: record?.sizeBytes ?? 0,
     ...(record?.addedBytes !== undefined && { addedBytes: record.addedBytes }),
     takenMs: record?.snapshot.takenMs ?? 0,

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { protection } from "../../brick/backup/backup-record.ts";
+import type { FoundBackup } from "../../brick/backup/found-backup.ts";
 import { json, message } from "../../brick/rpc/message.ts";
 import { type AdminFaultCode, statusOfFault } from "../api/api.ts";
 import { clientId } from "../state/values.ts";
@@ -23,10 +24,13 @@ const repository: z.ZodType<SealedRepository> = z.object({
   sealed: text,
 });
 
+/** Parsing drops what the schema lacks, so it must have every field. */
 const backup = z.object({
   backup: text,
   uuid: text,
   snapshot: text,
+  volumeCount: count.optional(),
+  schedule: text.optional(),
   digest: text,
   volume: text,
   project: text.optional(),
@@ -37,7 +41,7 @@ const backup = z.object({
   takenMs: count,
   clusterId: text,
   lockedUntilMs: count,
-});
+} satisfies Record<keyof FoundBackup, z.ZodType>);
 
 /** The schema of each job's result. */
 export const workAnswers = {

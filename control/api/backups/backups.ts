@@ -1,7 +1,6 @@
 import {
   chooseBackup,
   findBackup,
-  isOfPresent,
   isOfVolume,
   type VolumeMeant,
 } from "../../../brick/backup/backup-choice.ts";
@@ -24,6 +23,7 @@ import type { Owned } from "../../../brick/cluster/records/projects.ts";
 import { inheritedForm } from "../../../brick/cluster/volume-codes.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
 import { goneCommand } from "../../backup/missing-backups.ts";
+import { restoreWarnings } from "../../backup/restore-warnings.ts";
 import { backupStatusesOf } from "../../health/backups/backup-status.ts";
 import { backupKey } from "../../health/concerns.ts";
 import { mappedBytes } from "../../node/brick-stats.ts";
@@ -144,17 +144,11 @@ export function volumeMeant(
 export async function showBackup(admin: Admin, repository: string, name: string, at?: GivenTime) {
   const backups = await listBackups(admin, repository);
   if (at) await requirePast(admin, name, at.lastMs);
-  const found = findBackup(backups, volumeMeant(admin.state, name), at?.lastMs);
+  const meant = volumeMeant(admin.state, name);
+  const found = findBackup(backups, meant, at?.lastMs);
   if (!found.ok) throw new Refusal(found.code, `repository ${repository} ${found.why}`);
-  return { ...backupView(repository, found.backup), ...namesakeWarning(admin, name, found.backup) };
-}
-
-/** Says so if the backup is not of the volume that has its name now. */
-export function namesakeWarning({ state }: Admin, name: string, backup: FoundBackup) {
-  const meant = volumeMeant(state, name);
-  if (!meant.present || backup.volume !== name || isOfPresent(backup, meant)) return {};
-  const whose = backup.clusterId === state.clusterId ? "an earlier" : "another cluster's";
-  return { warnings: [`this backup is of ${whose} volume ${name}, not of the present one`] };
+  const warnings = restoreWarnings(backups, found.backup, meant, at?.lastMs);
+  return { ...backupView(repository, found.backup), ...(warnings.length > 0 && { warnings }) };
 }
 
 /** Whether this cluster made the backup, and has destroyed its volume since. */

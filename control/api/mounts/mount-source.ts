@@ -8,12 +8,13 @@ import type { FoundBackup } from "../../../brick/backup/found-backup.ts";
 import { type VolumeRecord, volumeCalled } from "../../../brick/cluster/cluster-state.ts";
 import type { RepositoryRecord } from "../../../brick/cluster/records/backups.ts";
 import { pauseFor } from "../../../brick/platform/pause.ts";
+import { namesakeWarning } from "../../backup/restore-warnings.ts";
 import { type PointInTime, pointInTimeAt } from "../../state/snapshots/points-in-time.ts";
 import { goneVolume } from "../../state/volumes/deletion-commands.ts";
 import type { Admin } from "../admin/admin.ts";
 import { Refusal } from "../admin/refusal.ts";
 import { type AdminReply, faultReply } from "../api.ts";
-import { namesakeWarning, projectDoubt, volumeMeant } from "../backups/backups.ts";
+import { projectDoubt, volumeMeant } from "../backups/backups.ts";
 import { freshRepository } from "../backups/repositories.ts";
 import type { GivenTime } from "../read-time.ts";
 import { chosenPoint, requirePast } from "../snapshots/point-in-time.ts";
@@ -60,7 +61,7 @@ export async function chosenSource(
   if (choice.ok || point) admin.warnings.push(...faults.map(({ message }) => message));
   if (point && (!choice.ok || choice.backup.takenMs <= point.takenMs)) return { source, point };
   if (choice.ok) {
-    admin.warnings.push(...(namesakeWarning(admin, name, choice.backup).warnings ?? []));
+    admin.warnings.push(...namesakeWarning(choice.backup, meant));
     return choice.backup;
   }
   if (faults[0] !== undefined) throw new Refusal(faults[0].code, faults[0].message);

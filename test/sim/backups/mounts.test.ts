@@ -149,3 +149,17 @@ test("a project mounts its own past, and neither another's nor a repository by n
       assert.match(await it.refusal(data, { id, ...range }), /not_found/);
   }
 });
+
+test("the API tells which volumes a backup was taken with, and when one has a newer", async () => {
+  const site = await begin(["/srv/0"], undefined, false, alone);
+  const { cluster } = site;
+  await cluster.volume("log");
+  await cluster.api("POST /v1/backups", { volumes: [volume, "log"], repository });
+  await cluster.until(() => cluster.state.backedUp.length === 2);
+  const find = () => cluster.api("GET /v1/backups/find", { repository, name: "log" });
+  const { volumeCount, warnings } = await find();
+  assert.equal(volumeCount, 2);
+  assert.match(String(warnings), /was taken with disk0/);
+  await keptBy(site, () => backUp(site));
+  assert.match(String((await find()).warnings), /older than that of disk0/);
+});

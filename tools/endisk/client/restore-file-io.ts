@@ -12,6 +12,7 @@ import {
 } from "../../../brick/backup/restore.ts";
 import { openStore } from "../../../brick/backup/store/open-store-io.ts";
 import type { RepositoryAccess } from "../../../brick/backup/store/repository-access.ts";
+import { restoreWarnings } from "../../../control/backup/restore-warnings.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { sayNote } from "../command-line/output-io.ts";
 import { checkDestination, refuseOwnInput, writeDisk } from "../transfer/destination-io.ts";
@@ -54,12 +55,15 @@ export function restoreToFile(
   atMs?: number,
 ): Promise<{ backup: FoundBackup; damaged: DamagedRange[] }> {
   return withRepository(access, async (repository) => {
-    const chosen = findBackup(await foundBackups(repository, atMs ? "" : name), { name }, atMs);
+    const backups = await foundBackups(repository, atMs ? "" : name);
+    const chosen = findBackup(backups, { name }, atMs);
     if (!chosen.ok) {
       const code = chosen.code === "not_found" ? exitCode.notFound : exitCode.conflict;
       throw new CommandError(code, `${access.address} ${chosen.why}`);
     }
     const { backup } = chosen;
+    for (const text of restoreWarnings(backups, backup, { name }, atMs))
+      sayNote(`warning: ${text}`);
     const named = await repository.backup(backupsFolder + backup.backup);
     if (named === null) throw new CommandError(exitCode.notFound, "the backup was just deleted");
     const reader = await BackupReader.open(repository, named.record);
