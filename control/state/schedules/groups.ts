@@ -33,7 +33,7 @@ function wholeGroups(state: ClusterState, volumes: readonly VolumeRecord[]): Vol
 }
 
 /** Names the volume's group among those of its tenant. */
-export function groupOf(volume: Pick<VolumeRecord, "uuid" | "name" | "project" | "labels">) {
+export function groupOf(volume: Parameters<typeof guestOf>[0] & { readonly uuid: string }): string {
   const { [groupKey]: named, "kubernetes/namespace": namespace } = volume.labels ?? {};
   if (named !== undefined) return `label ${named}`;
   const guest = guestOf(volume);

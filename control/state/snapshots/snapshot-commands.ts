@@ -221,7 +221,7 @@ function endSnapshot(state: ClusterState, command: CommandOf<"endSnapshot">): Ap
 }
 
 /**
- * The date at which a leader found the scheduled snapshot due, which its name has. The next leader's
+ * The name of a scheduled snapshot has the date at which a leader found it due. The next leader's
  * date may be a little earlier, and the calendar's run would then be due again.
  */
 function dueMsOf({ name }: PendingSnapshot): number {
