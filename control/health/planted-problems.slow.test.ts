@@ -142,6 +142,7 @@ test("each resource that a GET answers with carries its problems, unless none ca
       "Live",
       "History",
       "Top",
+      "SpaceReport",
       "Event",
       "Job",
       "Protection",
