@@ -33,7 +33,8 @@ test("a run with bursts reaches rounds, and large chunks in map entries", async 
     t.mock.method(CarriedChunks.prototype, "add").mock,
   ];
   const seed = Array.from({ length: 100 }, (_, at) => at + 1).find(isBursting)!;
-  const options = { seed, bricks: 3, hours: 0.002, clients: 4, pauseMsMax: 400 };
+  // Power cuts can take up most of a shorter run, and flushes count as slow only after a while.
+  const options = { seed, bricks: 3, hours: 0.006, clients: 4, pauseMsMax: 400 };
   assert.equal((await simulate({ ...options, dials: ["clock"] })).violation, null);
   for (const mock of reached) assert.ok(mock.callCount() > 0);
 });
