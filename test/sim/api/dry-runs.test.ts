@@ -197,11 +197,12 @@ test("every change has a dry run, which has no effect and agrees with the real c
   // The second call often finds its work done, or its object gone.
   const calls = examples.flatMap((it) => [true, false].map((isFirst) => ({ ...it, isFirst })));
   for (const { route, fields, isFirst } of calls) {
-    // Both calls must meet the same state, so the comparison that the first one began has to end.
-    if (!isFirst && "compareAll" in fields && "name" in fields) {
+    // Both calls must meet the same state, so what the first one began at a mirror has to end.
+    if (!isFirst && route.includes("/mirrors/") && "name" in fields) {
       const mirror = () =>
         Object.values(cluster.state.mirrors).find((it) => it.name === fields.name);
-      await world.runUntil(() => mirror()!.isProtected);
+      if ("compareAll" in fields) await world.runUntil(() => mirror()!.isProtected);
+      if (route.endsWith("/delete")) await world.runUntil(() => mirror() === undefined);
     }
     effects.length = 0;
     const [had, before] = [rowsIn(cluster.state), outside()];
