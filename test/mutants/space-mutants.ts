@@ -317,7 +317,7 @@ export const spaceMutants: readonly Mutant[] = [
     {
       name: "space: what snapshots hold is not counted anew after a rollback",
       file: "brick/upkeep/gc/gc.ts",
-      text: 'if (release === "deleted") this.#pastSpace.noteChange();',
+      text: 'if (release === "deleted") this.#askedMs = this.#nowMs();',
       instead: "",
       scenario: "a rollback has the space of snapshots recounted at once, not a minute later",
     },
