@@ -67,7 +67,7 @@ export async function sendToAny(
     for (const later of isRead && !isQuick ? turns : []) {
       if (!sentEarly.has(later)) sentEarly.set(later, send(later));
     }
-    const reply = await attempt;
+    const reply = withOlderBuild(await attempt, address);
     if (typeof reply !== "string") {
       if (reply.ok || reply.fault.askAnother !== true) return reply;
       refusal ??= reply;
@@ -83,6 +83,21 @@ export async function sendToAny(
   const silent = [...unreached].map(([address, why]) => ({ address, why }));
   // Prefer a brick's own error, which already names the unreachable bricks, to connection errors.
   return refusal ?? faultReply("unavailable", unreachedText(silent));
+}
+
+/** How a brick refuses a route or a field that it does not know (http/dispatch.ts). */
+const unknownToBrick = /^(?:there is no \/v1\/[^\s:]+|unknown field "[^"]+")(?=: )/;
+
+/**
+ * This client sends only what its own build knows. So a brick that does not know it runs another
+ * build, as during an upgrade. It has done nothing, and the next brick may be upgraded already.
+ */
+function withOlderBuild(reply: Attempt, address: string): Attempt {
+  if (typeof reply === "string" || reply.ok) return reply;
+  const [unknown] = unknownToBrick.exec(reply.fault.message) ?? [];
+  if (unknown === undefined) return reply;
+  const message = `${unknown}: the brick at ${address} runs an older build; finish the upgrade first`;
+  return { ok: false, fault: { ...reply.fault, message, askAnother: true } };
 }
 
 async function sendToBrick(

@@ -4,7 +4,7 @@ import fs from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import type { InputOf, ReplyOf } from "../../../control/api/client/api-call.ts";
-import { CommandError, exitCode } from "../../exit-codes.ts";
+import { CommandError, exitCode, FaultError } from "../../exit-codes.ts";
 import type { TransferDeps } from "../transfer/transfer-io.ts";
 import { cachedDisk, type Disk } from "./cached-disk.ts";
 import { requireDaemon } from "./disk-files-io.ts";
@@ -108,11 +108,18 @@ function startGuard(command: readonly string[]) {
   return guard;
 }
 
+/** While a brick restarts, the only ones to answer may be of a build that knows no mounts. */
+function isOutage(error: unknown): boolean {
+  if (error instanceof FaultError && error.fault.askAnother) return true;
+  return error instanceof CommandError && error.exit === exitCode.unavailable;
+}
+
 /** Rejects when the cluster has ended the mount. A failure of another kind may pass. */
 async function keepRenewing({ ask, signal }: MountDeps, { id, renewEverySeconds }: Mount) {
   for (;;) {
     await sleep(1000 * renewEverySeconds, null, { signal });
     await ask("POST /v1/mounts/{id}/renew", { id }).catch((error: unknown) => {
+      if (isOutage(error)) return;
       if (error instanceof CommandError && error.exit === exitCode.notFound) throw error;
     });
   }
@@ -133,9 +140,9 @@ function remoteDisk({ ask, signal, note }: MountDeps, { id, sizeBytes }: Mount):
         outageSinceMs = null;
         return bytes;
       } catch (error) {
-        const { message, exit } = error as CommandError;
-        if (exit === exitCode.unavailable) outageSinceMs ??= performance.now();
-        if (exit !== exitCode.unavailable || performance.now() - outageSinceMs! > outageMsMax) {
+        const { message } = error as Error;
+        if (isOutage(error)) outageSinceMs ??= performance.now();
+        if (!isOutage(error) || performance.now() - outageSinceMs! > outageMsMax) {
           say(`a read has failed: ${message}`);
           throw error;
         }
