@@ -100,7 +100,7 @@ function topText(top: Top, rowsMax: number): string {
     const more = `and ${counted(rows.length - lines.length, `more ${noun}`)}, see --all`;
     return ["", lineOf(heads, noun), ...lines, ...(rows.length > rowsMax ? [more] : [])];
   };
-  const missing = `no answer from ${bricksText(top.missingBricks)}: some traffic may be missing`;
+  const missing = `no figures from ${bricksText(top.missingBricks)} (down, starting or not upgraded): some traffic may be missing`;
   return [
     `${timeText(top.since)} to ${timeText(top.until)}`,
     ...(top.missingBricks.length > 0 ? [missing] : []),

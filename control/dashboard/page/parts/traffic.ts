@@ -50,7 +50,7 @@ export function trafficLines(traffic: Traffic, history: History | null, period: 
 
 export function missingText(bricks: readonly number[]): string {
   const names = `brick${bricks.length === 1 ? "" : "s"} ${bricks.join(", ")}`;
-  return `There is no answer from ${names}, so some traffic may be missing.`;
+  return `There are no figures from ${names} (down, starting or not upgraded), so some traffic may be missing.`;
 }
 
 export function bigNumber(label: string, value: string, unit: string) {
