@@ -42,6 +42,12 @@ test("a silent brick, a critical problem and a new warning hold an upgrade up", 
   assert.match(upgradeObstacle(status([brick(1, "a", "old")]), known, 1)!, /still runs old/);
 });
 
+test("a cluster that was full before can be restarted, but one that fills meanwhile waits", () => {
+  const facts = status([], problem("space_exhausted", "critical"));
+  assert.equal(upgradeObstacle(facts, new Set(["space_exhausted cluster"])), null);
+  assert.equal(upgradeObstacle(facts, new Set()), "space_exhausted");
+});
+
 test("the outcome names a machine that lacks the package, and offers --finish only after it", () => {
   const upgraded = brick(1, "a", "new", { level: 2 });
   const forgotten = brick(2, "b", "old", { installedBuild: "old" });

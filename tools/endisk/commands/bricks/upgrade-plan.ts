@@ -54,7 +54,8 @@ export function problemKey({ code, subject }: Problem): string {
 /**
  * Why the upgrade must not go on now, or null. Warnings that are `known` from before it began, such
  * as a late backup, do not hold it up. Nor does a known critical problem of one volume or mirror,
- * which its owner may never mend. `restarting` is the number of the brick whose turn it is.
+ * which its owner may never mend, or a full cluster, which may need the restart to grow its bricks.
+ * `restarting` is the number of the brick whose turn it is.
  */
 export function upgradeObstacle(
   { bricks, health }: Facts,
@@ -70,7 +71,8 @@ export function upgradeObstacle(
   const isObstacle = (problem: Problem) => {
     const { severity, code, subject } = problem;
     const isNew = !known.has(problemKey(problem));
-    if (severity === "critical") return isNew || !/^(volume|mirror) /.test(subject);
+    const mayStay = code === "space_exhausted" || /^(volume|mirror) /.test(subject);
+    if (severity === "critical") return isNew || !mayStay;
     return severity === "warning" && isNew && !harmlessCodes.has(code);
   };
   return health.problems.find(isObstacle)?.what ?? null;
