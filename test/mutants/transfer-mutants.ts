@@ -130,6 +130,13 @@ export const transferMutants: readonly Mutant[] = [
       instead: "mapped(deps, source.drive)",
       scenario: "a copy that does not read back as its source fails, and gets no name",
     },
+    {
+      name: "transfer: one map both skips a hole and checks it",
+      file: "tools/endisk/transfer/checked-copy-io.ts",
+      text: "skipped.length === 0",
+      instead: "skipped.length >= 0",
+      scenario: "a wrong map of holes fails the copy, whether the hole is short or long",
+    },
   ]),
   ...inFile("tools/endisk/options-take-effect.slow.test.ts", [
     {

@@ -1,6 +1,6 @@
 import { GiB } from "../../../brick/sizes.ts";
 import { CommandError, exitCode } from "../../exit-codes.ts";
-import { longHoles, piecesOf, unionOf } from "./data-ranges.ts";
+import { longHoles, piecesOf, type Range, unionOf } from "./data-ranges.ts";
 import { openDrive, readBytesMax, relayDrive } from "./drive-reader-io.ts";
 import {
   type Drive,
@@ -23,6 +23,13 @@ const longHolesMax = 256;
 export interface MappedDrive {
   readonly drive: Drive;
   readonly map: DriveMap;
+}
+
+export interface Copy {
+  readonly drive: Drive;
+  /** The arguments of `qemu-img convert` that name the copy. */
+  readonly args: readonly string[];
+  flush?(): Promise<void>;
 }
 
 export async function mapped(deps: QemuDeps, drive: Drive): Promise<MappedDrive> {
@@ -55,22 +62,22 @@ export async function* readPieces(
 }
 
 /**
- * Runs `qemu-img convert` with `args`, which name the copy. Then it reads both disks again, and
- * rejects with a CommandError unless the copy begins with the whole source.
+ * Runs `qemu-img convert`. Then it reads both disks again, and rejects with a CommandError unless
+ * the copy begins with the whole source. The source is read twice, because a digest of the first
+ * read would agree with whatever went wrong on the way from the source.
  */
-export async function copyChecked(
-  deps: QemuDeps,
-  source: MappedDrive,
-  copy: { drive: Drive; args: readonly string[]; flush?(): Promise<void> },
-): Promise<void> {
-  const { sizeBytes, dataBytes } = source.map;
+export async function copyChecked(deps: QemuDeps, source: MappedDrive, copy: Copy): Promise<void> {
+  const { ranges, sizeBytes, dataBytes } = source.map;
   deps.progress?.(0, dataBytes);
-  await convert(deps, source, copy.args);
+  const skipped = longHoles(ranges, sizeBytes, longHoleBytesMin, longHolesMax);
+  await convert(deps, source, skipped, copy.args);
   await copy.flush?.();
+  // The map that made the copy skip a hole cannot also prove that the hole is empty.
+  const original = skipped.length === 0 ? source : await mapped(deps, source.drive);
   const made = await mapped(deps, copy.drive);
   if (made.map.sizeBytes < sizeBytes) throw difference(made.map.sizeBytes);
-  const both = { sizeBytes, ranges: unionOf(source.map.ranges, made.map.ranges) };
-  await using oldPieces = readPieces(deps, source, both);
+  const both = { sizeBytes, ranges: unionOf(original.map.ranges, made.map.ranges) };
+  await using oldPieces = readPieces(deps, original, both);
   await using madePieces = readPieces(deps, made, both);
   for (;;) {
     const [old, copied] = await Promise.all([oldPieces.next(), madePieces.next()]);
@@ -87,10 +94,11 @@ export async function copyChecked(
 async function convert(
   deps: QemuDeps,
   { drive: source, map }: MappedDrive,
+  holes: readonly Range[],
   args: readonly string[],
 ) {
   await using relay = source.sandbox && (await relayDrive(deps, source, source.sandbox));
-  const [drive, ...rest] = partsOf(relay?.drive ?? source, map);
+  const [drive, ...rest] = partsOf(relay?.drive ?? source, map.sizeBytes, holes);
   await runQemu(
     deps,
     "qemu-img convert",
@@ -113,8 +121,7 @@ async function convert(
  * `qemu-img convert` asks twice about every 2 GiB of a hole, which takes 0.4 s for each TiB of a
  * volume. It can join several sources, so drives of zeros stand in for the long holes.
  */
-function partsOf(drive: Drive, { ranges, sizeBytes }: DriveMap): [Drive, ...Drive[]] {
-  const holes = longHoles(ranges, sizeBytes, longHoleBytesMin, longHolesMax);
+function partsOf(drive: Drive, sizeBytes: number, holes: readonly Range[]): [Drive, ...Drive[]] {
   if (holes.length === 0) return [drive];
   const { sandbox, connection, ...options } = drive;
   const first = { driver: "raw", size: holes[0]![0], file: { ...options, "node-name": "whole" } };

@@ -13,11 +13,11 @@ import { failureOf } from "../command-line/failure.ts";
 import { UsageError } from "../command-line/options.ts";
 import { masterKeyFileName } from "../keys/key-files-io.ts";
 import { sealedKeysFileName } from "../keys/sealed-keys.ts";
-import { copyChecked, type MappedDrive, mapped } from "./checked-copy-io.ts";
+import { type Copy, copyChecked, type MappedDrive, mapped } from "./checked-copy-io.ts";
 import { type Destination, subformats } from "./destination-options.ts";
 import { driverOf, type ImageFormat } from "./image-checks.ts";
 import { heldPath, namelessFile, openUnused } from "./local-disk-io.ts";
-import { type Drive, imageDrive, type QemuDeps, requireQemuImg } from "./qemu-img-io.ts";
+import { imageDrive, type QemuDeps, requireQemuImg } from "./qemu-img-io.ts";
 import {
   flushToDisk,
   type RawTarget,
@@ -177,26 +177,32 @@ async function writeDevice(deps: Deps, disk: OutgoingDisk, path: string): Promis
     throw new CommandError(exitCode.conflict, message);
   }
   if (disk.source === undefined) await writeChecked(file, { path, isNew: false }, disk.writeRaw);
-  else {
-    const drive = writtenDrive(heldPath(file), "raw");
-    const args = ["-n", "-O", "raw", heldPath(file)];
-    await copyChecked(deps, disk.source, { drive, args, flush: () => flushToDisk(file) });
-  }
+  else await copyChecked(deps, disk.source, copyIn(file, heldPath(file), "raw", ["-n"]));
   const layout = layoutOf(await readAt(file, 0, layoutBytes));
   for (const fault of layoutFaults(layout, sizeBytes, sectorBytes)) deps.note(fault);
 }
 
 /**
- * A copy is read back past the page cache where its file system allows that. Filling the cache took
- * four times the CPU time, and would evict what the bricks of this machine have there.
+ * A copy bypasses the page cache where its file system allows that. Filling the cache took several
+ * times the CPU time, and would evict what the bricks of this machine have there.
  */
-function writtenDrive(path: string, format: ImageFormat): Drive {
-  const drive = imageDrive(path, format);
+function copyIn(file: FileHandle, path: string, format: ImageFormat, options: string[]): Copy {
+  const direct = allowsDirectIo(path);
+  // QEMU would flush the other formats for each new block, and pad them to the disk's sectors.
+  const cache = direct && (format === "raw" || format === "qcow2") ? ["-t", "none"] : [];
+  return {
+    drive: { ...imageDrive(path, format), file: { filename: path, cache: { direct } } },
+    args: ["-O", driverOf(format), ...cache, ...options, path],
+    flush: () => flushToDisk(file),
+  };
+}
+
+function allowsDirectIo(path: string): boolean {
   try {
     fs.closeSync(fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_DIRECT));
-    return { ...drive, file: { filename: path, cache: { direct: true } } };
+    return true;
   } catch {
-    return drive;
+    return false;
   }
 }
 
@@ -227,9 +233,7 @@ async function writeImage(deps: Deps, disk: OutgoingDisk, to: Destination): Prom
       // A VHD would be rounded up to whole cylinders.
       const exactly = format === "vhd" ? ["-o", "force_size=on"] : [];
       const variant = to.subformat ? ["-o", subformats[to.subformat].options] : [];
-      const args = ["-O", driverOf(format), ...exactly, ...variant, unfinished];
-      const drive = writtenDrive(unfinished, format);
-      await copyChecked(deps, source, { drive, args, flush: () => flushToDisk(file) });
+      await copyChecked(deps, source, copyIn(file, unfinished, format, [...exactly, ...variant]));
     }
     if (to.overwrite) await checkDestination(to);
     else refuseExisting(path, "it has appeared meanwhile");

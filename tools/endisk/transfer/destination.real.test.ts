@@ -3,7 +3,7 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { MiB } from "../../../brick/sizes.ts";
+import { GiB, MiB } from "../../../brick/sizes.ts";
 import { run, startTool } from "../../../test/harness/run-tool-io.ts";
 import { mapped } from "./checked-copy-io.ts";
 import { checkDestination, type OutgoingDisk, writeDisk } from "./destination-io.ts";
@@ -97,4 +97,19 @@ test("a copy that does not read back as its source fails, and gets no name", asy
   await assert.rejects(write(rescued, at("bad")), /does not hold what was written/);
   await assert.rejects(write(exported, at("bad")), /differs from its source at byte 512/);
   assert.ok(!fs.existsSync(at("bad")) && !fs.existsSync(at("bad.part")));
+});
+
+test("a wrong map of holes fails the copy, whether the hole is short or long", async () => {
+  for (const sizeBytes of [8 * MiB, 20 * GiB]) {
+    fs.writeFileSync(at("thin"), bytes);
+    fs.truncateSync(at("thin"), sizeBytes - MiB);
+    fs.appendFileSync(at("thin"), bytes);
+    const { drive, map } = await mapped({}, imageDrive(at("thin"), "raw"));
+    const source = { drive, map: { ...map, ranges: map.ranges.slice(0, 1) } };
+    const difference = new RegExp(`differs from its source at byte ${sizeBytes - MiB}:`);
+    for (const name of ["holed.raw", "holed.qcow2"]) {
+      await assert.rejects(write({ ...exported, sizeBytes, source }, at(name)), difference);
+      assert.ok(!fs.existsSync(at(name)));
+    }
+  }
 });
