@@ -16,12 +16,22 @@ import { cpuSecondsWithChildren } from "../jobs/process-cost.ts";
  * Times every feature that moves data, through the command that users call. The figure is the CPU
  * time of the bricks, their workers and the command together. Each feature has a volume or a copy
  * of its own where a duplicate would spare it work.
+ *
+ * What idle bricks use meanwhile is subtracted: it was a third of a read, and so made all else look
+ * cheap beside one. For the same reason, the cheapest of several reads counts.
  */
 
 /** What follows a command, such as checkpoints, is its work too. */
 const settleMs = 2000;
 const pieceCount = 512;
+const readCount = 3;
 const readRow = "iSCSI read";
+
+interface Sample {
+  readonly cpuSeconds: number;
+  /** The time that has passed, times the number of bricks. */
+  readonly brickSeconds: number;
+}
 
 interface Scene {
   readonly sites: RealSites;
@@ -37,8 +47,10 @@ interface Scene {
 const groups: Record<string, (scene: Scene) => Promise<void>> = {
   async export({ time, endisk, at }) {
     for (const format of ["raw", "qcow2"]) {
-      await time(`export as ${format}`, () => endisk(`volume export disk ${at(`out.${format}`)}`));
-      fs.rmSync(at(`out.${format}`));
+      const file = at(`out.${format}`);
+      await time(`export as ${format}`, () => endisk(`volume export disk ${file}`));
+      await run("qemu-img", "compare", "-f", "raw", "-F", format, at("disk.raw"), file);
+      fs.rmSync(file);
     }
   },
   async holes({ cluster, time, endisk, at }) {
@@ -125,25 +137,41 @@ async function measure(sites: RealSites, mebibytes: number, chosen: readonly str
   const cluster = sites.bern;
   const at = (name: string) => join(cluster.folder, name);
   const endisk = (line: string) => cluster.endisk(...line.split(" "));
-  const seconds = new Map<string, { spent: number; moved: number }>();
-  const time: Scene["time"] = async (what, act, moved = mebibytes) => {
-    const clusters = what.includes("both sites") ? [cluster, sites.oslo] : [cluster];
+  const samples = new Map<string, Sample & { moved: number }>();
+  const sample = async (act: () => Promise<unknown>, clusters = [cluster]): Promise<Sample> => {
     const pids = clusters.flatMap((site) => sites.bricks.map((number) => site.pid(number)));
-    const before = cpuSecondsWithChildren(pids);
+    const [before, startMs] = [cpuSecondsWithChildren(pids), performance.now()];
     await act();
     await sleep(settleMs);
-    seconds.set(what, { spent: cpuSecondsWithChildren(pids) - before, moved });
-    console.error(`${what}: ${seconds.get(what)!.spent.toFixed(2)} s`);
+    const brickSeconds = (pids.length * (performance.now() - startMs)) / 1000;
+    return { cpuSeconds: cpuSecondsWithChildren(pids) - before, brickSeconds };
+  };
+  const time: Scene["time"] = async (what, act, moved = mebibytes) => {
+    const taken = await sample(
+      act,
+      what.includes("both sites") ? [cluster, sites.oslo] : [cluster],
+    );
+    console.error(`${what}: ${taken.cpuSeconds.toFixed(2)} s, idle time included`);
+    const isCheapest = taken.cpuSeconds < (samples.get(what)?.cpuSeconds ?? Infinity);
+    if (isCheapest) samples.set(what, { ...taken, moved });
   };
   writeImage(at("disk.raw"), mebibytes);
   fs.mkdirSync(at("backups"));
   await endisk(`repository create r --at ${at("backups")} --recovery-file ${at("recovery.txt")}`);
   await time("import", () => endisk(`volume import disk ${at("disk.raw")}`));
   const read = ["-f", "raw", "-c", `${mebibytes}`, "-s", "1M", "-d", "8", cluster.url(1, "disk")];
-  await time(readRow, () => run("qemu-img", "bench", ...read));
+  let idleShare = Infinity;
+  for (let nth = 0; nth < readCount; nth += 1) {
+    await time(readRow, () => run("qemu-img", "bench", ...read));
+    const idle = await sample(async () => {});
+    idleShare = Math.min(idleShare, idle.cpuSeconds / idle.brickSeconds);
+  }
+  console.error(`an idle brick: ${(100 * idleShare).toFixed(1)} % of a core`);
+  const workOf = ({ cpuSeconds, brickSeconds }: Sample) => cpuSeconds - idleShare * brickSeconds;
   for (const name of chosen) await groups[name]!({ sites, cluster, mebibytes, at, time, endisk });
-  return [...seconds].map(([what, { spent, moved }]) => {
-    const figures = [(moved / spent).toFixed(0), (spent / seconds.get(readRow)!.spent).toFixed(1)];
+  return [...samples].map(([what, { moved, ...taken }]) => {
+    const [spent, read] = [workOf(taken), workOf(samples.get(readRow)!)];
+    const figures = [(moved / spent).toFixed(0), (spent / read).toFixed(1)];
     return [what, spent.toFixed(1), ...(moved > 0 ? figures : ["", ""])];
   });
 }
