@@ -344,7 +344,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["snapshot list --schedules", "GET /v1/schedules"],
     ["snapshot list --journals", "GET /v1/journals"],
     ["snapshot show noon", "GET /v1/snapshots/{name}", "/v1/snapshots/noon"],
-    ["repository list", "GET /v1/repositories"],
+    ["repository list", "GET /v1/repositories", "/v1/repositories?sizes=true"],
     ["backup status", "GET /v1/backup-status"],
     ["backup status --missing", "GET /v1/backup-status/missing"],
     ["backup status --schedules", "GET /v1/backup-schedules"],

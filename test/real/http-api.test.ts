@@ -185,7 +185,7 @@ const calls: readonly (readonly [
   ["POST /v1/backups/accept-loss", { volume: "a" }],
   ["POST /v1/backups/cancel", { repository: "usb" }],
   ["GET /v1/backups", { repository: "usb" }],
-  ["GET /v1/backups/find", { repository: "usb", name: "a" }, 404],
+  ["GET /v1/backups/find", { repository: "usb", name: "never" }, 404],
   ["POST /v1/backups/{backup}/restore", { ...noBackup, as: "old" }, 404],
   ["POST /v1/backups/{backup}/lock", { ...noBackup, until: inAnHour }, 404],
   ["POST /v1/backups/{backup}/delete", noBackup, 404],

@@ -277,7 +277,7 @@ test("the audit log says who did what, and neither it nor a refusal shows a secr
     {
       ...byOperator,
       action: "POST /v1/hosts",
-      fields: { name: host, replace: false },
+      fields: { name: host, replace: false, existOk: false },
       outcome: "ok",
     },
     { ...byAdmin, action: "POST /v1/certificate", outcome: "invalid" },
