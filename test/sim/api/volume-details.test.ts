@@ -37,11 +37,14 @@ test("one call tells a volume's hosts, snapshots, schedules and backups, also to
   const newest = items.slice(0, 5).map(({ id, name, takenAt }) => ({ id, name, takenAt }));
   assert.deepEqual(details!.newestSnapshots, newest);
   await order("POST /v1/schedules", { selector: {}, keep });
+  await order("POST /v1/backup-schedules", { selector: {}, repository, keep });
 
   const text = detailsText(await show(), operator.wallMs()).join("\n");
   assert.match(text, /example:web +away since/);
   assert.match(text, /and \d older/);
   assert.match(text, /next run/);
+  // The reply lists only this volume for a selector, so a count would be wrong.
+  assert.equal(text.match(/^all volumes {2}/gm)?.length, 2);
   assert.match(text, /journal of volume/);
   assert.match(text, new RegExp(`${name} +${repository} +.* ago`));
 

@@ -105,10 +105,13 @@ function stateText({ run, queued, fault, faultSince }: BackupStatus, wallMs: num
   return queued ? "queued" : "-";
 }
 
-export function backupSchedulesText(schedules: readonly BackupSchedule[]): string {
+export function backupSchedulesText(
+  schedules: readonly BackupSchedule[],
+  titleOf = selectionText,
+): string {
   if (schedules.length === 0) return "no schedules";
   const rows = schedules.map((one) => [
-    selectionText(one),
+    titleOf(one),
     one.repository,
     ...timingCells(one, `every ${exactDurationText(1000 * one.everySeconds)}`),
     keepText(one.keep),

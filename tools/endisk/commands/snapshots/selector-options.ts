@@ -47,9 +47,14 @@ export function selectionIn(names: readonly string[], options: SelectorOptions) 
   return { volumes: names.map((name) => parseOption("VOLUME", name, volumeName)) };
 }
 
-export function selectionText({ volumes, selector }: Selection): string {
-  if (selector === undefined) return volumes.join(", ");
-  return `${selectorText(selector)} (${counted(volumes.length, "volume")} now)`;
+export function selectionName({ volumes, selector }: Selection): string {
+  return selector === undefined ? volumes.join(", ") : selectorText(selector);
+}
+
+/** Also says how many volumes a selector covers, so `volumes` must list them all. */
+export function selectionText(selection: Selection): string {
+  const count = selection.selector ? ` (${counted(selection.volumes.length, "volume")} now)` : "";
+  return selectionName(selection) + count;
 }
 
 /** Points out a selector that may be mistyped, and volumes that `--off` has left scheduled. */

@@ -176,10 +176,10 @@ function snapshotsText(snapshots: readonly Snapshot[]): string {
   return gone.length === 0 ? listed : `${listed}\n\n${table(["destroyed volume", "uuid"], uuids)}`;
 }
 
-export function schedulesText(schedules: readonly Schedule[]): string {
+export function schedulesText(schedules: readonly Schedule[], titleOf = selectionText): string {
   if (schedules.length === 0) return "no schedules";
   const rows = schedules.map(({ keep, newestAt, ...selection }) => [
-    selectionText(selection),
+    titleOf(selection),
     ...timingCells(selection, schedulePeriods.find((period) => keep[period])!),
     keepText(keep),
     newestAt === undefined ? "none yet" : timeText(newestAt),

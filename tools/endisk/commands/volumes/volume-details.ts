@@ -3,6 +3,7 @@ import type { VolumeWithDetails } from "../../../../control/api/details/volume-d
 import { exactTimeText, timeText } from "../../command-line/health-text.ts";
 import { table } from "../../command-line/table.ts";
 import { backupSchedulesText, backupStatusText } from "../backups/backup-text.ts";
+import { selectionName } from "../snapshots/selector-options.ts";
 import { journalsText, schedulesText } from "../snapshots/snapshot.ts";
 
 /** The parts of `volume show` that say who uses a volume, and what could bring its data back. */
@@ -21,9 +22,11 @@ export function detailsText({ name, connected, details }: VolumeWithDetails, wal
     snapshotCount === 0
       ? "no snapshots"
       : table(["snapshot", "taken"], snapshots) + (olderCount > 0 ? older : ""),
-    schedules.length === 0 ? "no snapshot schedule" : schedulesText(schedules),
+    schedules.length === 0 ? "no snapshot schedule" : schedulesText(schedules, selectionName),
     ...(journal === undefined ? [] : [journalsText([journal])]),
     backups.length === 0 ? "no backup" : backupStatusText(backups, wallMs),
-    ...(details.backupSchedules.length === 0 ? [] : [backupSchedulesText(details.backupSchedules)]),
+    ...(details.backupSchedules.length === 0
+      ? []
+      : [backupSchedulesText(details.backupSchedules, selectionName)]),
   ];
 }
