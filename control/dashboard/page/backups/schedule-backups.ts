@@ -113,7 +113,7 @@ export function ScheduleBackups(props: ScheduleBackupsProps) {
             ${keepFields(shown.keep, (keep: Keep) => edit({ keep }))}
             <p class="hint">The newest backup of a volume never expires.</p></fieldset>`
     }
-    ${overwritten.map((other) => notice("plain", `${titleOf(other)} has a schedule to ${repository} already. Saving changes that one.`))}
+    ${overwritten.map((other) => notice("plain", `The schedule of “${titleOf(other)}” to ${repository} exists already. Saving changes that one.`))}
     ${covering.map((other) => notice("plain", `The schedule of “${titleOf(other)}” to ${repository} applies as well, and goes on. Change it under Schedules.`))}
   <//>`;
 }

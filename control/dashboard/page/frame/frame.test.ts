@@ -31,6 +31,11 @@ test("the search matches all typed words, and lists prefix matches first", () =>
   assert.ok(!found("create", false).includes("Create volume"));
 });
 
+test("the search finds the pages that no menu lists", () => {
+  const found = (wanted: string) => targetsFor(wanted, sampleCluster().live, false)[0]?.path;
+  assert.deepEqual(["space", "traffic", "busy"].map(found), ["/space", "/traffic", "/traffic"]);
+});
+
 test("the search leads from a Kubernetes claim to its volume", () => {
   const { live } = sampleCluster();
   const volumes = { ...live.volumes, media: { ...live.volumes.media!, claim: "shop/orders-0" } };

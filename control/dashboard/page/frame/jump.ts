@@ -13,6 +13,11 @@ interface Target {
 }
 
 const shownMax = 12;
+/** Every user has these pages, but no menu lists them. */
+const reports: readonly PageLink[] = [
+  { path: "/space", text: "Space" },
+  { path: "/traffic", text: "Traffic: who is busy" },
+];
 
 export function targetsFor(
   wanted: string,
@@ -22,7 +27,7 @@ export function targetsFor(
 ): Target[] {
   const words = wanted.toLowerCase().split(/\s+/);
   const all: Target[] = [
-    ...pages.map(({ text, path }) => ({ text, kind: "Page", path })),
+    ...[...pages, ...reports].map(({ text, path }) => ({ text, kind: "Page", path })),
     ...(mayChange ? [{ text: "Create volume", kind: "Action", path: "/create-volume" }] : []),
     ...Object.keys(live.volumes).map((name) => ({
       text: name,
