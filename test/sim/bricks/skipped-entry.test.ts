@@ -5,7 +5,7 @@ import { RaftNode } from "../../../control/raft/raft-driver.ts";
 import { type Command, encodeEnvelope } from "../../../control/state/commands.ts";
 import { messageType } from "../../formats/message-table.ts";
 import { SimCluster } from "../sim-cluster.ts";
-import { healthAt } from "../testing/status.ts";
+import { healthAt, untilProblems } from "../testing/status.ts";
 
 /** Invalid commands, which a current leader would refuse to propose. */
 const volume = {
@@ -68,6 +68,8 @@ test("bricks start with unreadable commands in the Raft log, and report them", a
       .api("GET /v1/events", { internal: true });
     assert.equal(events.filter(({ kind }) => kind === "command_skipped").length, 3);
   }
+  // A brick that had no lease yet ignores the new one until it has checked it (lineage-guard.ts).
+  await untilProblems(cluster, cluster.anyNode()!.number, ["command_skipped"], 5000);
   const { problems } = await healthAt(cluster);
   assert.deepEqual(
     problems.map(({ code }) => code),
