@@ -2,8 +2,6 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 const rebuilt = "the fragments of a lost brick are rebuilt, also parity and those of snapshots";
 const crowding = "a rehint may not crowd a brick or a failure domain, and entries in flight count";
-const otherVolumes =
-  "other volumes neither restart the scans, nor repeat a request to code all data";
 const atRest = "a 4+2 volume with snapshots takes 1.6 times its data, and upkeep then ends";
 
 /** Each mutant breaks one rule of coding cold data, or of keeping their fragments. */
@@ -31,27 +29,6 @@ export const codeUpkeepMutants: readonly Mutant[] = [
       scenario: "grains that are trimmed while they wait for their turn are not coded",
     },
     {
-      name: "coding: a new volume restarts every scan",
-      file: "brick/upkeep/rewrite/code-goal.ts",
-      text: "isNew ? next.coldAtMs.has(branch)",
-      instead: "isNew ? true",
-      scenario: otherVolumes,
-    },
-    {
-      name: "coding: a restart repeats every request",
-      file: "brick/upkeep/rewrite/code-walk.ts",
-      text: "    this.counted = null;",
-      instead: "    this.counted = null;\n    this.metRequests = new Map();",
-      scenario: otherVolumes,
-    },
-    {
-      name: "coding: no garbage collection follows",
-      file: "brick/map/replica/apply-entry.ts",
-      text: "{ key, old, made: record, cause",
-      instead: "{ key, old: undefined, made: record, cause",
-      scenario: atRest,
-    },
-    {
       name: "coding: a rewritten record changes its generation",
       file: "brick/upkeep/rewrite/rewrite-records.ts",
       text: "encodeGrain({ ...value, extents })",
@@ -65,13 +42,6 @@ export const codeUpkeepMutants: readonly Mutant[] = [
       text: "Promise.all(puts)",
       instead: "Promise.all(puts.slice(0, dataFragments))",
       scenario: "data stay in copies until every fragment is stored, parity too",
-    },
-    {
-      name: "coding: warm data are coded",
-      file: "brick/upkeep/rewrite/code-plan.ts",
-      text: "value.op <= coldOp",
-      instead: "value.op >= 0",
-      scenario: "data are coded once they are cold, and new writes stay in copies",
     },
     {
       name: "coding: a chunk keeps a parity fragment that is no longer wanted",

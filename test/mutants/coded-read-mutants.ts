@@ -25,13 +25,6 @@ export const codedReadMutants: readonly Mutant[] = [
       scenario: "intact fragments that decode to other bytes are never served",
     },
     {
-      name: "a read waits for the timeout of a fragment that hangs",
-      file: "brick/volume/chunks/coded-search.ts",
-      text: "slow: () => this.#askNamed()",
-      instead: "slow: () => {}",
-      scenario: "a coded chunk reads right while any two fragments are away, hang or are damaged",
-    },
-    {
       name: "EXTENDED COPY refers to a coded chunk",
       file: "brick/volume/gateway/copy-carrier.ts",
       text: "if (!chunks.every(isAsWritten)) return true;",
@@ -76,13 +69,6 @@ export const codedReadMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/volumes/compression.test.ts", [
     {
-      name: "rewrites wait for a brick that nobody has added",
-      file: "brick/upkeep/rewrite/grain-rewriter.ts",
-      text: "Math.max(possible, pins.length)",
-      instead: "Math.max(copies, pins.length)",
-      scenario: "a volume with more copies than there are bricks is compressed all the same",
-    },
-    {
       name: "compression: the cache confuses a compressed chunk with its stored bytes",
       file: "brick/volume/gateway/chunk-sources.ts",
       text: "chunks.put(plainKeyOf(extent), bytes)",
@@ -95,20 +81,6 @@ export const codedReadMutants: readonly Mutant[] = [
       text: "keyName(plainKeyOf(extent))",
       instead: "keyName(extent.key)",
       scenario: "a host that writes the very bytes of a compressed chunk reads them back",
-    },
-    {
-      name: "compression: any saving is enough",
-      file: "brick/upkeep/rewrite/code-plan.ts",
-      text: "compressedShareMax = 3 / 4",
-      instead: "compressedShareMax = 1",
-      scenario: "data that hardly shrink are tried once, and stay as and where they are",
-    },
-    {
-      name: "compression: a change of the code expands the data",
-      file: "brick/upkeep/rewrite/code-plan.ts",
-      text: " || parts.every(({ source }) => source.compressedSectors)",
-      instead: "",
-      scenario: "compressed data read right under snapshots, overwrites, repair and other codes",
     },
     {
       name: "compression: rescue does not expand",

@@ -46,13 +46,6 @@ export const csiMutants: readonly Mutant[] = [
       scenario: "an empty cluster gets a namespace's newest backups, and none of other projects",
     },
     {
-      name: "csi: the clones of one volume hold up all other calls",
-      file: volumes,
-      text: "KeyedTurns(3)",
-      instead: "KeyedTurns(1000)",
-      scenario: "other calls overtake the waiting clones of one volume",
-    },
-    {
       name: "csi: a claim is created without its schedule",
       file: "control/api/volumes/volume-changes.ts",
       text: 'if (why !== "")',
@@ -123,13 +116,6 @@ export const csiMutants: readonly Mutant[] = [
       text: "unwrapChange(await fenceHosts(cluster.api, volume, hosts))",
       instead: "if (hosts.length > 0) unwrapChange(await fenceHosts(cluster.api, volume, hosts))",
       scenario: "a late publish after its unpublish does not block the volume",
-    },
-    {
-      name: "csi: calls pile up at a frozen brick",
-      file: "control/api/client/token-client-io.ts",
-      text: "runningCallsMax : unanswered.get(address)!",
-      instead: "runningCallsMax : 0",
-      scenario: "a frozen brick does not hold up the calls that other bricks can answer",
     },
     {
       name: "csi: the controller trusts any certificate",

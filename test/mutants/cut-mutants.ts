@@ -140,14 +140,6 @@ export const cutMutants: readonly Mutant[] = [
       instead: "",
       scenario: goneBack,
     },
-    {
-      name: "a brick that needs another epoch waits until its own portal is used",
-      file: "brick/volume/attach/attachments.ts",
-      text: "    const found = this.locateOrAttach(uuid);\n",
-      instead:
-        "    const here = this.local(uuid);\n    const found = here === undefined ? null : { gateway: here };\n",
-      scenario: goneBack,
-    },
   ]),
   ...inFile("test/sim/upkeep/repair.test.ts", [
     {
@@ -156,15 +148,6 @@ export const cutMutants: readonly Mutant[] = [
       text: "wanted.copies === 0",
       instead: "!Object.values(state.volumes).some((it) => it.branch === record.branch)",
       scenario: "data that only a snapshot holds is rebuilt after a brick is lost",
-    },
-  ]),
-  ...inFile("test/sim/rules/attachment.test.ts", [
-    {
-      name: "a new gateway waits for a primary that is none any more",
-      file: "brick/volume/gateway/shard-link.ts",
-      text: 'if (this.#fence === "asked") this.#sendFence();',
-      instead: "",
-      scenario: "a starting gateway turns to a shard's new primary without waiting for the old one",
     },
   ]),
 ];

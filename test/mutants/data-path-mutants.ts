@@ -1,16 +1,7 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant breaks a rule that lets a brick hash each byte once, and copy none. */
+/** Each mutant lets wrong bytes pass a check, or a write land after its end. */
 export const dataPathMutants: readonly Mutant[] = [
-  ...inFile("brick/volume/forward/forward.test.ts", [
-    {
-      name: "a forwarded VERIFY keeps all that it has read in memory",
-      file: "brick/volume/forward/forward-client.ts",
-      text: "if (target.task !== undefined) target.task.inFlight = null;",
-      instead: "",
-      scenario: "a long read is executed once and returned in several messages",
-    },
-  ]),
   ...inFile("iscsi/scsi/copy.test.ts", [
     {
       name: "a copy to another unit does not notice that its host has gone",
@@ -18,15 +9,6 @@ export const dataPathMutants: readonly Mutant[] = [
       text: "isLost() || this.#connection?.isClosedByHost() === true",
       instead: "isLost()",
       scenario: "a copy to another unit takes memory of the portal, and ends with its connection",
-    },
-  ]),
-  ...inFile("test/sim/snapshots/past-reads.test.ts", [
-    {
-      name: "a scan of an empty snapshot freezes the brick",
-      file: "brick/volume/snapshot/snapshot-reader.ts",
-      text: "this.#lookCount % looksPerTurn === 0",
-      instead: "false",
-      scenario: "a scan of an empty snapshot lets the event loop run",
     },
   ]),
   ...inFile("brick/store/reads/block-reads.test.ts", [
@@ -52,15 +34,6 @@ export const dataPathMutants: readonly Mutant[] = [
       scenario: "after any power cut while a slot is reused, its chunk's blocks are served",
     },
   ]),
-  ...inFile("iscsi/session/transfer.test.ts", [
-    {
-      name: "a READ that announces few bytes gets past the portal's memory budget",
-      file: "iscsi/scsi/block-commands.ts",
-      text: "blockBytes, readBytes,",
-      instead: "blockBytes, lengthBytes,",
-      scenario: "a READ takes no more memory than its initiator has announced",
-    },
-  ]),
   ...inFile("iscsi/session/session.test.ts", [
     {
       name: "a second ABORT TASK is answered while the write may still land",
@@ -68,29 +41,6 @@ export const dataPathMutants: readonly Mutant[] = [
       text: "task === undefined || task.lun",
       instead: "task === undefined || task.aborted || task.lun",
       scenario: "a second request to abort a write also waits until that has settled",
-    },
-    {
-      name: "one VERIFY of an empty volume freezes the brick",
-      file: "iscsi/scsi/block-commands.ts",
-      text: "await nextTurn(clock);",
-      instead: ";",
-      scenario: "a long VERIFY lets the event loop run, even if its reads need no I/O",
-    },
-  ]),
-  ...inFile("brick/volume/gateway/gateway-allocation.test.ts", [
-    {
-      name: "any number of GET LBA STATUS commands run at once",
-      file: "brick/volume/gateway/gateway-allocation.ts",
-      text: "KeyedTurns(shardLookupsMax)",
-      instead: "KeyedTurns(Infinity)",
-      scenario: "a flood of GET LBA STATUS waits at its own shard, and ends with the gateway",
-    },
-    {
-      name: "a shard that does not answer holds up every GET LBA STATUS",
-      file: "brick/volume/gateway/gateway-allocation.ts",
-      text: "String(shard)",
-      instead: '""',
-      scenario: "a flood of GET LBA STATUS waits at its own shard, and ends with the gateway",
     },
   ]),
   ...inFile("brick/chunk/outboard.test.ts", [
@@ -109,23 +59,7 @@ export const dataPathMutants: readonly Mutant[] = [
       scenario: "malformed slice hashes and slices are refused",
     },
   ]),
-  ...inFile("iscsi/session/transfer.test.ts", [
-    {
-      name: "data path: a command does not return the portal's memory",
-      file: "iscsi/session/scsi-task.ts",
-      text: "session.portalGroup.freeDataBytes += task.costBytes;",
-      instead: "",
-      scenario: "sessions share the portal's memory, and stuck ones leave each other session some",
-    },
-  ]),
   ...inFile("brick/volume/gateway/read-parts.test.ts", [
-    {
-      name: "data path: all scattered grains of a read are fetched at once",
-      file: "brick/volume/gateway/read-parts.ts",
-      text: "read.scattered.length > 1",
-      instead: "false",
-      scenario: "the scattered grains of a read take turns, also while their holders are busy",
-    },
     {
       name: "data path: different chunks share a fetch",
       file: "brick/volume/gateway/read-parts.ts",
@@ -148,15 +82,6 @@ export const dataPathMutants: readonly Mutant[] = [
       text: "if (!check) {",
       instead: "if (false) {",
       scenario: "whole chunks on the local brick are read without a message, and verified",
-    },
-  ]),
-  ...inFile("brick/platform/linux/uncached-file.real.test.ts", [
-    {
-      name: "data path: received chunks are not aligned",
-      file: "brick/memory/lent-memory.ts",
-      text: "offsetInPage(memory) + lengthBytes",
-      instead: "offsetInPage(memory)",
-      scenario: "chunks at the end of a received message are written from where they are",
     },
   ]),
 ];

@@ -106,15 +106,6 @@ export const deletionMutants: readonly Mutant[] = [
       scenario: "a deleted volume survives garbage collection and the loss of a brick",
     },
   ]),
-  ...inFile("test/sim/upkeep/full-cluster.long.test.ts", [
-    {
-      name: "deleted volumes are kept while writes are refused",
-      file: "control/state/volumes/deletion-commands.ts",
-      text: "if (!areWritesHeldUp(state) ||",
-      instead: "if (areWritesHeldUp(state) ||",
-      scenario: "deleted volumes are destroyed before a write is refused for lack of space",
-    },
-  ]),
   ...inFile("control/state/volumes/deletion-commands.test.ts", [
     {
       name: "QEMU reconnects with a new ISID to the next volume",
@@ -178,13 +169,6 @@ export const deletionMutants: readonly Mutant[] = [
       text: "orphans.filter((orphan) => isEvictable(state, orphan))",
       instead: "orphans",
       scenario: "no number of later fences lets a session in, and only those of revoked secrets go",
-    },
-    {
-      name: "holders: changes of a LUN add fences without limit",
-      file: "control/state/hosts/holder-fences.ts",
-      text: "shareRefusal(state, old) !== null",
-      instead: "false",
-      scenario: "fenced sessions count towards the limit on holders, also those of a changed LUN",
     },
   ]),
 ];

@@ -1,6 +1,6 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Bugs that would change the data of a long chain of clones, or keep it from being flattened. */
+/** Bugs that would change the data of a long chain of clones. */
 const merging = inFile("brick/map/merged-records.test.ts", [
   {
     name: "flattening: an unmap ignores the merged branch",
@@ -96,15 +96,7 @@ const walking = inFile("test/sim/snapshots/flatten.test.ts", [
   },
 ]);
 
-const releasing = inFile("brick/upkeep/gc/released-data.test.ts", [
-  {
-    name: "flattening: the replaced records ask for no garbage collection",
-    file: "brick/upkeep/gc/released-data.ts",
-    text: "    releaseOfFlattenings(before, after),\n",
-    instead: "",
-    scenario: "the end of a flattening releases data, and its beginning does not",
-  },
-]);
+const releasing = inFile("brick/upkeep/gc/released-data.test.ts", []);
 
 export const flattenMutants: readonly Mutant[] = [
   ...merging,

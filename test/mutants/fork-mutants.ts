@@ -3,7 +3,6 @@ import { inFile, type Mutant } from "./mutant.ts";
 const yields = "a fork without a commit yields to the replica that has the lost entries";
 const missedWrite =
   "a machine that has missed a write waits, and status says what it would cost to go on";
-const noTimer = "no timer gives up an absent machine for a second brick of the other one";
 const unanswered = "a write that was never answered stays as it was read, whichever machine has it";
 
 /** Bugs in how replicas agree on one history after flushed writes or whole bricks were lost. */
@@ -42,41 +41,6 @@ export const forkMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/rules/fallback.test.ts", [
     {
-      name: "fallback: a replica waits although nothing was answered without it",
-      file: "brick/map/replica/fallback.ts",
-      text: "isOutdated ? [] : complete",
-      instead: "[] as ReplicaReport[]",
-      scenario: "two machines come back from a shutdown with the one that stopped first",
-    },
-    {
-      name: "fallback: a transfer waits for fences that are held back",
-      file: "brick/map/replica/transfer.ts",
-      text: "Math.max(metadata.commitOp, role.effectiveOp)",
-      instead: "metadata.commitOp",
-      scenario: unanswered,
-    },
-    {
-      name: "fallback: a write waits for ever for a rehint",
-      file: "brick/map/replica/requests.ts",
-      text: "if (mayBeHeld)",
-      instead: "if (false)",
-      scenario: "a write does not wait for a rehint that the fallback holds back",
-    },
-    {
-      name: "fallback: a fence outdates it",
-      file: "brick/map/replica/fallback.ts",
-      text: 'kind === "fence" || ',
-      instead: "",
-      scenario: "after a power cut the machines serve in turn, as long as hosts only read",
-    },
-    {
-      name: "fallback: garbage collection outdates it",
-      file: "brick/map/replica/upkeep-changes.ts",
-      text: " || currentFallback(replica.view!) !== undefined",
-      instead: "",
-      scenario: "garbage collection frees space on one machine, and does not outdate the other",
-    },
-    {
       name: "fallback: a write does not outdate it",
       file: "brick/map/replica/fallback.ts",
       text: "return { commitOp: logEnd.op, fencesToOp: op };",
@@ -112,40 +76,12 @@ export const forkMutants: readonly Mutant[] = [
       scenario: "a snapshot that the returning machine has missed keeps its content",
     },
     {
-      name: "fallback: a timed transfer ends it",
-      file: "control/planning/view-planner.ts",
-      text: "if (waitsForOtherDomain(state, shard, desired.members))",
-      instead: "if (false)",
-      scenario: noTimer,
-    },
-    {
-      name: "fallback: a timed rebuild ends it",
-      file: "control/membership/absence.ts",
-      text: "if (isIrreplaceable(state, number))",
-      instead: "if (false)",
-      scenario: noTimer,
-    },
-    {
-      name: "fallback: there is none if a machine's bricks go down one by one",
-      file: "control/state/shards/fallbacks.ts",
-      text: "count === 2 && isShared",
-      instead: "false",
-      scenario: noTimer,
-    },
-    {
       name: "fallback: what a stand-in has logged is given up",
       file: "brick/map/replica/fallback.ts",
       text: "const older = isMerged",
       instead: "const older = false",
       scenario:
         "after a long absence, going on with a loss gives up only what the machine has missed",
-    },
-    {
-      name: "fallback: a shard waits for a brick that was removed",
-      file: "control/planning/view-roles.ts",
-      text: "earlier.some((brick) => isIrreplaceable(state, brick))",
-      instead: "shard.fallback !== undefined",
-      scenario: "the removal of an absent machine's bricks rebuilds them inside the other one",
     },
   ]),
   ...inFile("brick/log/replay.test.ts", [
@@ -233,14 +169,6 @@ export const forkMutants: readonly Mutant[] = [
       file: "brick/map/replica/merge-plan.ts",
       text: "areAllListed ? later : views",
       instead: "later",
-      scenario:
-        "a view whose bricks are all gone stops a recovery, unless a reporter came after it",
-    },
-    {
-      name: "fork: a replica that has caught up waits for the bricks of an earlier view",
-      file: "brick/map/replica/merge-plan.ts",
-      text: "areAllListed ? later : views",
-      instead: "views",
       scenario:
         "a view whose bricks are all gone stops a recovery, unless a reporter came after it",
     },

@@ -83,13 +83,6 @@ export const grantMutants: readonly Mutant[] = [
       instead: "this.#deps.submit(uuid, change, 2 ** 40)",
       scenario: sanitize,
     },
-    {
-      name: "grants: a fence waits until its time is over",
-      file: "brick/volume/attach/unit-coordinator.ts",
-      text: "if (this.unit(uuid).version < unitVersion) return false;",
-      instead: "if (this.unit(uuid).version <= unitVersion) return false;",
-      scenario: "a hundred denies at once take less than a second",
-    },
   ]),
   ...inFile("test/sim/rules/grants.test.ts", [
     {

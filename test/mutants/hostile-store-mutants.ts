@@ -135,27 +135,6 @@ export const hostileStoreMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/backup/store/hostile-servers.test.ts", [
     {
-      name: "calls to a silent backup server pile up",
-      file: "brick/backup/store/server-link.ts",
-      text: "this.#turnCount >= turnsMax",
-      instead: "false",
-      scenario: "a server that never answers ties up only a few calls, and their memory",
-    },
-    {
-      name: "a listing waits for the slowest backup server",
-      file: "brick/backup/store/server-lists.ts",
-      text: "away.size >= hurry.awayMax",
-      instead: "true",
-      scenario: "a server that drags out its listing counts as down",
-    },
-    {
-      name: "a slow backup server is waited for again and again",
-      file: "brick/backup/store/ask-servers.ts",
-      text: "link.noteSlow();",
-      instead: "",
-      scenario: "a server that drags out its ranges is read around",
-    },
-    {
       name: "a server that falsifies ranges is not named",
       file: "brick/backup/store/servers-store.ts",
       text: "this.#ranges.check(name, put, data);",

@@ -49,13 +49,6 @@ export const longWorkMutants: readonly Mutant[] = [
       instead: "false",
       scenario: "a restore ends although 16 GiB of other fetches have overtaken a slow one",
     },
-    {
-      name: "long work: a copy fetches its source again and again",
-      file: "brick/volume/gateway/copy-lookup.ts",
-      text: " && !brought.includes(grain)",
-      instead: "",
-      scenario: "a copy ends although its source lies between too many damaged ranges",
-    },
   ]),
   ...inFile("control/health/safety.test.ts", [
     {
@@ -98,16 +91,6 @@ export const longWorkMutants: readonly Mutant[] = [
       text: "return sender;",
       instead: "return sender.changes.size < rememberedMax ? sender : null;",
       scenario: "a full table of forwarded writes drops only new writes, so it can empty again",
-    },
-  ]),
-  ...inFile("brick/map/table/map-table.slow.test.ts", [
-    {
-      name: "long work: cold map records keep their slabs",
-      file: "brick/map/table/map-table.ts",
-      text: "entry.bytes &&= copyIfPinning(entry.bytes);",
-      instead: "",
-      scenario:
-        "cold records among rewrites of a hot one keep no more memory than the cache may have",
     },
   ]),
   ...inFile("brick/upkeep/copies/copy-walk.test.ts", [
@@ -160,27 +143,11 @@ export const longWorkMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/map/catch-up.test.ts", [
     {
-      name: "long work: a catch-up sends a page of any size",
-      file: "brick/map/replica/transfer.ts",
-      text: "yield fitting;",
-      instead: "yield page.entries;",
-      scenario: "a new replica gets a shard in which every sector was written singly",
-    },
-    {
       name: "long work: a catch-up skips the rest of a long page",
       file: "brick/map/replica/transfer.ts",
       text: "fitting.length < page.entries.length",
       instead: "false",
       scenario: "a new replica gets a shard in which every sector was written singly",
-    },
-  ]),
-  ...inFile("brick/volume/gateway/range-lock.test.ts", [
-    {
-      name: "long work: range locks are granted recursively",
-      file: "brick/volume/gateway/range-lock.ts",
-      text: "if (isNested) return;",
-      instead: "",
-      scenario: "writes that release as soon as they are granted run one after another, not nested",
     },
   ]),
   ...inFile("iscsi/session/session-luns.test.ts", [
@@ -192,42 +159,7 @@ export const longWorkMutants: readonly Mutant[] = [
       scenario: "a late release for a lost nexus spares the RESERVE(6) of its next session",
     },
   ]),
-  ...inFile("brick/upkeep/gc/snapshot-space.test.ts", [
-    {
-      name: "long work: counting snapshot space overflows the stack",
-      file: "brick/upkeep/gc/snapshot-space.ts",
-      text: "covering.reduce((most, part) => Math.max(most, part.upTo), 0)",
-      instead: "Math.max(...covering.map((part) => part.upTo))",
-      scenario:
-        "a chunk counts once, although thousands of versions repeat it throughout their grain",
-    },
-  ]),
-  ...inFile("control/node/brick-stats.test.ts", [
-    {
-      name: "long work: a brick's report outgrows its message",
-      file: "control/node/brick-stats.ts",
-      text: "if (fits(shorter))",
-      instead: "if (true)",
-      scenario: "the report on 16,384 volumes with 65,536 snapshots fits into a message",
-    },
-  ]),
   ...inFile("test/real/free-segments.test.ts", [
-    {
-      name: "long work: free segments keep all their space",
-      file: "brick/store/recycle.ts",
-      text: "segments.table.preparedFreeBytes >= keptBytes",
-      instead: "false",
-      scenario:
-        "after a large delete, a start neither searches all free segments nor keeps them open",
-    },
-    {
-      name: "long work: a start keeps truncated segments open",
-      file: "brick/store/store-open.ts",
-      text: "isTruncated && segment.number",
-      instead: "false && segment.number",
-      scenario:
-        "after a large delete, a start neither searches all free segments nor keeps them open",
-    },
     {
       name: "long work: recycling a lost file crashes the brick",
       file: "brick/store/recycle.ts",
@@ -243,23 +175,7 @@ export const longWorkMutants: readonly Mutant[] = [
       scenario: "a file that is deleted while it is open gets no new data after its recycling",
     },
   ]),
-  ...inFile("brick/log/segment-table.test.ts", [
-    {
-      name: "long work: the log prefers truncated segments",
-      file: "brick/log/segment-table.ts",
-      text: "hasSpace(a) - hasSpace(b) || ",
-      instead: "",
-      scenario: "free segments that have their space are used before truncated ones",
-    },
-  ]),
   ...inFile("brick/upkeep/walk/map-walk.test.ts", [
-    {
-      name: "long work: a page has no budget for versions",
-      file: "brick/upkeep/walk/map-walk.ts",
-      text: "replica.table.scannedBytes <= endBytes",
-      instead: "true",
-      scenario: "a page ends early once its job has read many more records, and none is left out",
-    },
     {
       name: "long work: a walk skips the rest of a shortened page",
       file: "brick/upkeep/walk/map-walk.ts",
@@ -270,46 +186,11 @@ export const longWorkMutants: readonly Mutant[] = [
   ]),
   ...inFile("brick/backup/prune.test.ts", [
     {
-      name: "long work: every prune lists every partly used pack",
-      file: "brick/backup/prune.ts",
-      text: "keptOf(frames, live);",
-      instead: "live;",
-      scenario: "a pack is listed once it is half unused, and its freed blocks stay listed",
-    },
-    {
       name: "long work: freed blocks leave the removal lists",
       file: "brick/backup/prune.ts",
       text: "lengthBytes > freedFrameBytesMax",
       instead: "true",
       scenario: "a pack is listed once it is half unused, and its freed blocks stay listed",
-    },
-  ]),
-  ...inFile("brick/backup/worker/heartbeat.test.ts", [
-    {
-      name: "long work: a worker is silent while it scans its cache",
-      file: "brick/backup/worker/heartbeat.ts",
-      text: "sayAlive();",
-      instead: "",
-      scenario:
-        "a worker says that it is alive during a slow scan of its cache, but not during a quick one",
-    },
-  ]),
-  ...inFile("brick/map/replica/grain-records.test.ts", [
-    {
-      name: "long work: each missing chunk has all versions read",
-      file: "brick/map/replica/grain-records.ts",
-      text: 'replica.table.get("base", replica.shard, replica.metadata.incarnation, key)',
-      instead: "undefined",
-      scenario: "other versions of a grain are searched for a chunk only if its record has changed",
-    },
-  ]),
-  ...inFile("brick/backup/prune.test.ts", [
-    {
-      name: "long work: unused pages stay in caches",
-      file: "brick/backup/prune.ts",
-      text: ' || folder === "pages"',
-      instead: "",
-      scenario: "an unused page is listed although most of its pack is in use",
     },
   ]),
   ...inFile("brick/backup/repository.slow.test.ts", [

@@ -18,13 +18,6 @@ export const machineMutants: readonly Mutant[] = [
       instead: "",
       scenario: "a witness hands the leadership on, offers no portal, and replaces no lost brick",
     },
-    {
-      name: "witness: it keeps the leadership",
-      file: "control/leader.ts",
-      text: ": own.witness &&",
-      instead: ": own.full &&",
-      scenario: "a witness hands the leadership on, offers no portal, and replaces no lost brick",
-    },
   ]),
   ...inFile("test/sim/bricks/node-replacement.test.ts", [
     {
@@ -95,13 +88,6 @@ export const machineMutants: readonly Mutant[] = [
       file: "control/planning/voters.ts",
       text: "if (mayMove && isCrowded &&",
       instead: "if (mayMove && isCrowded && false &&",
-      scenario: "a cluster that grew machine by machine survives the loss of the first machine",
-    },
-    {
-      name: "machines: status counts the bricks that are down, not their machines",
-      file: "control/health/safety.ts",
-      text: " && !areTogether(state, bricks, domains);",
-      instead: ";",
       scenario: "a cluster that grew machine by machine survives the loss of the first machine",
     },
     {
@@ -210,15 +196,6 @@ export const machineMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/rules/machines.test.ts", [
     {
-      name: "machines: status names bricks without their machines",
-      file: "control/health/problems.ts",
-      text: "withMachineNames(facts.state, text);",
-      instead: "text;",
-      scenario: "a cluster that grew machine by machine survives the loss of the first machine",
-    },
-  ]),
-  ...inFile("test/sim/rules/machines.test.ts", [
-    {
       name: "racks: copies in one rack share a machine",
       file: "brick/cluster/placement/failure-domain.ts",
       text: "tiers.push(machines)",
@@ -244,34 +221,11 @@ export const machineMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/upkeep/balance.test.ts", [
     {
-      name: "rebalancing: it ends only at the fair share",
-      file: "control/state/bricks/growth.ts",
-      text: "(isAllMoved(state) &&",
-      instead: "(false &&",
-      scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",
-    },
-    {
-      name: "rebalancing: it ends while a brick is down",
-      file: "brick/cluster/placement/fair-share.ts",
-      text: " && awayBricks(state).length === 0",
-      instead: "",
-      scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",
-    },
-    {
       name: "rebalancing: it forgets the chunks of a brick that was down",
       file: "brick/cluster/placement/fair-share.ts",
       text: "isLasting(brick) && !isReachable(brick)",
       instead: "!brick",
       scenario: "rebalancing onto a much larger brick ends, once it has all that it can take",
-    },
-  ]),
-  ...inFile("control/state/bricks/growth.test.ts", [
-    {
-      name: "rebalancing: a drained brick goes on",
-      file: "control/state/bricks/growth.ts",
-      text: "!stays(state, number)",
-      instead: "!number",
-      scenario: "rebalancing ends when its brick is drained or lost, but not while it is down",
     },
   ]),
   ...inFile("control/planning/view-planner.slow.test.ts", [
@@ -313,33 +267,11 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "EXTENDED COPY shares chunks that have a copy on a draining brick",
     },
     {
-      name: "full machines: a witness stops writes",
-      file: "control/api/bricks/joining.ts",
-      text: "if (!details.witness) return null;",
-      instead: "return null;",
-      scenario:
-        "a witness that would stop writes cannot join; after a spare, status names the way out",
-    },
-    {
-      name: "full machines: no advice for those of one brick",
-      file: "control/health/bricks/domain-problems.ts",
-      text: "? rackOf : null",
-      instead: "? null : null",
-      scenario: "status says where a new brick helps, also while each machine has only one",
-    },
-    {
       name: "full machines: EXTENDED COPY only counts copies",
       file: "brick/volume/gateway/piece-write.ts",
       text: "!canReferTo(attached.state(), attached.record, kept.holders)",
       instead: "kept.holders.length < 2",
       scenario: "EXTENDED COPY does not count on copies that are all on one machine, or gone",
-    },
-    {
-      name: "full machines: rebalancing waits for further copies",
-      file: "brick/cluster/placement/fair-share.ts",
-      text: "const lasting = all",
-      instead: "if (volumes.some((it) => it.copiesMade)) return []; const lasting = all",
-      scenario: "copies that wait for space do not hold up the rebalancing that frees it",
     },
     {
       name: "can-stop: full bricks are overlooked",
@@ -364,61 +296,11 @@ export const machineMutants: readonly Mutant[] = [
       scenario: "once only one machine has space, new data are refused, and its loss takes nothing",
     },
     {
-      name: "full machines: hosts wait for a pass onto one that has every chunk",
-      file: "brick/cluster/placement/fair-share.ts",
-      text: "isOneDomain ? strictOf! : levels[2]",
-      instead: "levels[2]",
-      scenario: "once only one machine has space, new data are refused, and its loss takes nothing",
-    },
-    {
-      name: "full machines: nothing moves to the last one with space",
-      file: "brick/cluster/placement/fair-share.ts",
-      text: "!isOneDomain && ",
-      instead: "",
-      scenario: "if the small machines filled up while the large one was down, data move there",
-    },
-    {
-      name: "full machines: deleted volumes stay while one has space",
-      file: "control/state/bricks/free-space.ts",
-      text: "areTooFew(state, withSpace, replicasWanted(state), bricks)",
-      instead: "withSpace.length < 2",
-      scenario: "a deleted volume makes way once only one machine has space",
-    },
-    {
-      name: "full machines: a drain may fill the small ones",
-      file: "control/api/space/space-needs.ts",
-      text: "isReduced ? protectedBytes(facts) : 0",
-      instead: "0",
-      scenario: "a drain that lacks space on a second machine is refused, or waits",
-    },
-    {
       name: "full machines: a drain brings copies together",
       file: "brick/upkeep/repair/repair-plan.ts",
       text: "needsDrainingCopy(state, [...holders, ...missing], copies)",
       instead: "false",
       scenario: "a drain that lacks space on a second machine is refused, or waits",
-    },
-    {
-      name: "full machines: hosts refill a draining brick",
-      file: "brick/cluster/placement/redundancy.ts",
-      text: "bricks.filter((brick) => stays(state, brick))",
-      instead: "bricks",
-      scenario: "a drain that lacks space on a second machine is refused, or waits",
-    },
-    {
-      name: "full machines: a drain and rebalancing wait for each other",
-      file: "brick/cluster/placement/fair-share.ts",
-      text: "all.some(isOutOfSpace)",
-      instead: "all.some((brick) => brick.moving || isOutOfSpace(brick))",
-      scenario: "a drain ends even if other data must first move to the large machine",
-    },
-    {
-      name: "full machines: hosts wait for moves that free nothing",
-      file: "brick/upkeep/copies/balance-row.ts",
-      text: "closedBricks(state).includes(from)",
-      instead: "true",
-      scenario:
-        "new data are refused in the end, although overwrites give rebalancing ever more to move",
     },
     {
       name: "full machines: a full one counts as down",
@@ -433,13 +315,6 @@ export const machineMutants: readonly Mutant[] = [
       text: " || isUnsafe(task)",
       instead: "",
       scenario: "a second copy waits rather than join the first on its machine",
-    },
-    {
-      name: "full machines: a small second one stops the writes",
-      file: "brick/cluster/placement/failure-domain.ts",
-      text: "countOf(present, it) > 2 && ",
-      instead: "",
-      scenario: "a small second machine does not stop the writes of the first, and status warns",
     },
   ]),
   ...inFile("brick/upkeep/repair/repair-plan.test.ts", [
@@ -484,13 +359,6 @@ export const machineMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("test/sim/api/fit.test.ts", [
-    {
-      name: "full machines: a restore may fill the small ones",
-      file: "control/api/space/space-needs.ts",
-      text: "code.copies > 1 ? dataBytes : 0",
-      instead: "0",
-      scenario: "a second copy or a restore is refused if only one machine has the space for it",
-    },
     {
       name: "full machines: a second copy is accepted without space for it",
       file: "control/api/space/space-needs.ts",

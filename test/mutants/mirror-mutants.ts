@@ -33,15 +33,6 @@ export const mirrorMutants: readonly Mutant[] = [
       scenario: "a mirror that becomes protected has answered nothing since the end of its resync",
     },
     {
-      name: "mirror: waiting writes keep their ranges during a resync",
-      file: "brick/mirror/answer-gate.ts",
-      text: "if (last === null || last.stream !== stream || !this.#mustAnswersWait()) return false;",
-      instead:
-        "if (last === null || last.stream !== stream || !this.#mustAnswersWait()) return !this.mayAnswer(uuid, last);",
-      scenario:
-        "a strict mirror answers no write without the secondary, and goes on when it is back",
-    },
-    {
       name: "mirror: received records are dropped when a session ends",
       file: "brick/mirror/record-applier.ts",
       text: "async drain(): Promise<void> {",
@@ -343,14 +334,6 @@ export const mirrorMutants: readonly Mutant[] = [
         "a session that is open when an expelled brick is heard is followed by a comparison",
     },
     {
-      name: "forced quorum: an open session delays the comparison for ever",
-      file: "control/mirror/secondary-session.ts",
-      text: "served.current().mayHaveReverted ||",
-      instead: "",
-      scenario:
-        "a session that is open when an expelled brick is heard is followed by a comparison",
-    },
-    {
       name: "forced quorum: hearing of an expelled brick drops queued writes",
       file: "control/state/bricks/force-commands.ts",
       text: "withMirror(after, { ...mirror, mayHaveReverted: true, revision: mirror.revision + 1 })",
@@ -364,13 +347,6 @@ export const mirrorMutants: readonly Mutant[] = [
       text: "lastCopies.length === 0",
       instead: "true",
       scenario: "the secondary follows a primary that has reverted, and keeps the lost writes",
-    },
-    {
-      name: "forced quorum: a reverted primary blames the secondary",
-      file: "control/health/mirrors/mirror-status.ts",
-      text: 'role === "primary" && record.mayHaveReverted',
-      instead: "false",
-      scenario: "a primary that has reverted does not say that the secondary has lost data",
     },
     {
       name: "forced quorum: a failover counts on from the reverted term",

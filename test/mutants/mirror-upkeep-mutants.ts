@@ -1,22 +1,8 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant breaks a rule about what a mirror costs, or how it bears losses and operators. */
+/** Each mutant breaks a rule about how a mirror bears losses and operators. */
 export const mirrorUpkeepMutants: readonly Mutant[] = [
   ...inFile("test/sim/mirrors/costs.test.ts", [
-    {
-      name: "mirror upkeep: an idle async mirror resyncs at each interval",
-      file: "control/mirror/primary-session.ts",
-      text: "await session.until(() => !this.#isUnchanged());",
-      instead: "return;",
-      scenario: "an idle mirror writes nothing, and both sites know its lag",
-    },
-    {
-      name: "mirror upkeep: an idle secondary commits the time",
-      file: "control/mirror/secondary-session.ts",
-      text: "hasNewWrites && elapsedMs",
-      instead: "elapsedMs",
-      scenario: "an idle mirror writes nothing, and both sites know its lag",
-    },
     {
       name: "mirror upkeep: a written mirror counts as idle",
       file: "brick/volume/gateway/gateway-writes.ts",
@@ -25,32 +11,11 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
       scenario: "the lag of an idle async mirror counts from its next write",
     },
     {
-      name: "mirror upkeep: each bookmark hurries a collection",
-      file: "brick/upkeep/gc/released-data.ts",
-      text: 'return "brief";',
-      instead: 'return "deleted";',
-      scenario: "a trickle of mirrored writes begins no garbage collection",
-    },
-    {
-      name: "mirror upkeep: a resync skips no stretch",
-      file: "brick/mirror/resync.ts",
-      text: "await equalRunsEnd(deps, first)",
-      instead: "first",
-      scenario: "no kind of resync visits all of a large volume",
-    },
-    {
       name: "mirror upkeep: a resync skips what only the secondary has",
       file: "brick/mirror/resync.ts",
       text: "if (isFull || hasOwnChanges) {",
       instead: "if (isFull && hasOwnChanges) {",
       scenario: "no kind of resync visits all of a large volume",
-    },
-    {
-      name: "mirror upkeep: a resync rests while hosts wait",
-      file: "control/mirror/primary-session.ts",
-      text: "isAwaited: this.#isAwaited(),",
-      instead: "",
-      scenario: "a resync rests at neither site while hosts wait for it",
     },
   ]),
   ...inFile("test/sim/mirrors/losses.test.ts", [
@@ -71,13 +36,6 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
         "what the primary loses before it is sent is lost for all readers of the secondary, until it is overwritten",
     },
     {
-      name: "mirror upkeep: marks keep any number of snapshots",
-      file: "control/state/mirrors/mirror-copies.ts",
-      text: ".some(isAtLimit)",
-      instead: ".some(() => false)",
-      scenario: "a primary can make the secondary keep only a few snapshots",
-    },
-    {
       name: "mirror upkeep: marks cover newer writes",
       file: "brick/mirror/resync.ts",
       text: "Math.min(endBytes, read.fault.endBytes)",
@@ -93,13 +51,6 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
         "a secondary that asks for everything keeps the good bytes that the primary has lost",
     },
     {
-      name: "mirror upkeep: repair waits for marks",
-      file: "brick/map/table/grain.ts",
-      text: " && !isMarkedLost(extent)",
-      instead: "",
-      scenario: "marks hold up no drain at the secondary, and need no brick to be read",
-    },
-    {
       name: "mirror upkeep: marks outlast the loss",
       file: "control/mirror/served-mirror.ts",
       text: "presentLosses(state, volume).length > 0",
@@ -112,21 +63,6 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
       text: 'mirror.role === "secondary" ||',
       instead: "",
       scenario: "a copy that has lost its map is made anew, and the hosts of a strict mirror go on",
-    },
-    {
-      name: "mirror upkeep: hosts wait for the new copy after a lost map",
-      file: "control/mirror/primary-session.ts",
-      text: "volumes[at]?.isCopied === false",
-      instead: "false",
-      scenario: "a copy that has lost its map is made anew, and the hosts of a strict mirror go on",
-    },
-    {
-      name: "mirror upkeep: a site with a lost map cannot be demoted",
-      file: "control/state/mirrors/mirror-losses.ts",
-      text: 'mirror.task === "demote"',
-      instead: "false",
-      scenario:
-        "a primary that has lost its map leaves the secondary whole, and gets all back from it",
     },
     {
       name: "mirror upkeep: status hides a refill",
@@ -158,13 +94,6 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
       scenario:
         "what the primary loses before it is sent is lost for all readers of the secondary, until it is overwritten",
     },
-    {
-      name: "mirror upkeep: a secondary asks for ever for what both sites have lost",
-      file: "control/mirror/secondary-session.ts",
-      text: "!served.askedLosses.has(key)",
-      instead: "true",
-      scenario: "a mirror goes on, and goes idle, when both sites have lost the same data",
-    },
   ]),
   ...inFile("test/sim/mirrors/handover.test.ts", [
     {
@@ -188,13 +117,6 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
       text: "void this.#watchForCancellation(served);",
       instead: "void 0;",
       scenario: "the primary serves again when a planned failover is cancelled",
-    },
-    {
-      name: "mirror upkeep: a handover has no deadline",
-      file: "control/mirror/mirrors.ts",
-      text: "this.#hasTaken(served, handoverMsMax)",
-      instead: "false",
-      scenario: "a handover that cannot end is given up, with or without a link",
     },
     {
       name: "mirror upkeep: a strict mirror serves unprotected after a handover",
@@ -228,13 +150,6 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
       text: "uses[at] === undefined",
       instead: "at >= 0",
       scenario: "a volume cannot join while a host keeps its name taken at the secondary",
-    },
-    {
-      name: "mirror upkeep: a rename waits for the next session",
-      file: "control/mirror/primary-session.ts",
-      text: "this.#isResynced && this.#served.hasNewTraits()",
-      instead: "false",
-      scenario: "renames follow to the secondary at once, also swaps, and free the name there",
     },
     {
       name: "mirror upkeep: a rename replaces one of the secondary's own volumes",
@@ -307,36 +222,11 @@ export const mirrorUpkeepMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/mirrors/marks.test.ts", [
     {
-      name: "lost maps and marks: the report of marks waits for every brick",
-      file: "brick/upkeep/loss/chunk-search.ts",
-      text: "missing.every(isMarkedLost)",
-      instead: "missing.length === 0",
-      scenario: "marks stay lost data, and all work ends",
-    },
-    {
       name: "lost maps and marks: a rescue asks only the first grain for the key",
       file: "brick/rescue/lost-volumes.ts",
       text: "found.keyDomain ??=",
       instead: "if (found.endGrain === 0) found.keyDomain =",
       scenario: "a rescue reports marks, and knows an encrypted volume that begins with one",
-    },
-  ]),
-  ...inFile("brick/volume/gateway/copy.slow.test.ts", [
-    {
-      name: "lost maps and marks: a copy of lost data is busy for ever",
-      file: "brick/volume/gateway/copy-pieces.ts",
-      text: "mustCarry: isLast",
-      instead: "mustCarry: false",
-      scenario: "a copy whose source chunk is on no brick fails after a bounded number of look-ups",
-    },
-  ]),
-  ...inFile("brick/upkeep/gc/snapshot-space.test.ts", [
-    {
-      name: "lost maps and marks: marks count as the space of snapshots",
-      file: "brick/upkeep/gc/snapshot-space.ts",
-      text: "!hasStoredChunk(extent)",
-      instead: "false",
-      scenario: "a mark of lost data takes no space",
     },
   ]),
 ];

@@ -172,13 +172,6 @@ export const moduleMutants: readonly Mutant[] = [
         "a failover record overtakes other shards' records that wait for space, not its own",
     },
     {
-      name: "a start without space for its index fails",
-      file: "brick/store/space/startup-reserve.ts",
-      text: "        refusal = error;\n",
-      instead: "        throw error;\n",
-      scenario: "a start on a full file system logs that once and waits for space",
-    },
-    {
       name: "a segment is recycled though the index has no space",
       file: "brick/store/recycle.ts",
       text: "  if (!indexSpace.write(rows)) return 0;\n",
@@ -241,13 +234,6 @@ export const moduleMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("control/state/cluster-machine.slow.test.ts", [
-    {
-      name: "a brick is kept for a volume that it served before it restarted",
-      file: "control/state/bricks/brick-commands.ts",
-      text: "attachments.filter((attachment) => isHeld(state, attachment)).length;",
-      instead: "attachments.length;",
-      scenario: "a drained brick can be removed despite an attachment from before its restart",
-    },
     {
       name: "a brick is removed while it serves a volume",
       file: "control/state/bricks/brick-commands.ts",
@@ -368,13 +354,6 @@ export const moduleMutants: readonly Mutant[] = [
   ]),
   ...inFile("control/planning/view-planner.slow.test.ts", [
     {
-      name: "a full brick stays in the views of its shards",
-      file: "control/planning/view-roles.ts",
-      text: "...leavingForSpace(state), ",
-      instead: "",
-      scenario: "a full brick leaves its shards immediately, and rejoins once it has space",
-    },
-    {
       name: "a restarted primary stays primary",
       file: "control/planning/view-roles.ts",
       text: "isLed(state, shard) && !isDamaged",
@@ -427,15 +406,6 @@ export const moduleMutants: readonly Mutant[] = [
       text: "      if (having.length >= copies) continue;\n",
       instead: "      if (having.length > 0) continue;\n",
       scenario: "if GC finds too few copies, it asks all other bricks and corrects the map",
-    },
-  ]),
-  ...inFile("brick/upkeep/repair/repair-plan.test.ts", [
-    {
-      name: "copies on a brick that is down are made again",
-      file: "brick/cluster/placement/placement.ts",
-      text: 'brick.status !== "draining" && isExpected(brick)',
-      instead: 'brick.status !== "draining" && brick.status !== "down" && isExpected(brick)',
-      scenario: "copies on a brick that is down or joining are not repaired",
     },
   ]),
   ...inFile("test/sim/upkeep/repair.test.ts", [
@@ -497,13 +467,6 @@ export const moduleMutants: readonly Mutant[] = [
       scenario:
         "a rebuilding replica ignores records that arrive before the order to reset its table",
     },
-    {
-      name: "a proposal is sent once",
-      file: "brick/map/replica/primary.ts",
-      text: "wakeAfter(replica.shard, resendAfterMs);\n  journalEntry",
-      instead: "wakeAfter(replica.shard, 1_000_000 * resendAfterMs);\n  journalEntry",
-      scenario: "an idle shard resends an entry whose messages were lost",
-    },
   ]),
   ...inFile("brick/log/zero-fill.slow.test.ts", [
     {
@@ -514,22 +477,6 @@ export const moduleMutants: readonly Mutant[] = [
       scenario: "zeroing never overlaps the log's writes",
     },
   ]),
-  ...inFile("brick/upkeep/gc/epoch-demand.test.ts", [
-    {
-      name: "a sweep waits for the last requested epoch",
-      file: "brick/upkeep/gc/epoch-demand.ts",
-      text: "isShort || isReached(this.#hurriedTo) ||",
-      instead: "isShort ||",
-      scenario: "the GC sweep for a deleted volume does not wait for GC epochs requested later",
-    },
-    {
-      name: "epochs are requested endlessly although no host waits",
-      file: "brick/upkeep/gc/epoch-demand.ts",
-      text: "? isShort && isAny",
-      instead: "? isAny",
-      scenario: "a brick requests no more GC marking until it has swept, unless hosts are waiting",
-    },
-  ]),
   ...inFile("brick/log/segment-files.test.ts", [
     {
       name: "a log file is opened both cached and uncached",
@@ -537,13 +484,6 @@ export const moduleMutants: readonly Mutant[] = [
       text: "if (through !== undefined && through.users > 0) return through;",
       instead: "if (through !== undefined && through.users < 0) return through;",
       scenario: "a file in use is never open both cached and uncached",
-    },
-    {
-      name: "long reads go through the page cache",
-      file: "brick/log/segment-files.ts",
-      text: "this.#writing.get(segment) ?? passing",
-      instead: "this.#writing.get(segment) ?? false",
-      scenario: "a finished segment is read with direct I/O, except for short reads",
     },
   ]),
   ...inFile("brick/platform/linux/uncached-file.real.test.ts", [

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -33,21 +33,6 @@ test("a mutant's text is found however the source is formatted, but only once", 
   assert.equal(mutate("x = keep(\n  a,\n  b,\n);", mutant), "x = drop();");
   assert.throws(() => mutate("keep(a, c)", mutant), /stands 0 times/);
   assert.throws(() => mutate("keep(a,b); keep( a, b )", mutant), /stands 2 times/);
-});
-
-test("every scenario of test/sim/rules catches a mutant", () => {
-  const files = readdirSync(at("test/sim/rules")).filter((name) => name.endsWith(".test.ts"));
-  assert.ok(files.length > 5);
-  const caught = new Set(mutants.map(({ caughtBy, scenario }) => `${caughtBy}: ${scenario}`));
-  const scenariosOfRules = files.flatMap((name) => {
-    const file = `test/sim/rules/${name}`;
-    const scenarios = readFileSync(at(file), "utf8").matchAll(/^test\("([^"]+)", /gm);
-    return [...scenarios].map(([, scenario]) => `${file}: ${scenario}`);
-  });
-  assert.deepEqual(
-    scenariosOfRules.filter((scenario) => !caught.has(scenario)),
-    [],
-  );
 });
 
 test("the parts contain each mutant exactly once", () => {

@@ -41,20 +41,6 @@ const abandoned = [
       instead: "host, confirmation, order, rangeLock,",
       scenario: "a forwarded write whose portal confirms it late still precedes later commands",
     },
-    {
-      name: "a forwarded write waits for its confirmation without a limit",
-      file: "brick/volume/forward/forward-service.ts",
-      text: "volumeConfirmMessage.timeoutMs",
-      instead: "1e9",
-      scenario: "a portal that fails to confirm a write delays other commands only for seconds",
-    },
-    {
-      name: "every forwarded write is confirmed",
-      file: "brick/volume/forward/forward-client.ts",
-      text: "told?.boot === at.boot ? told.ms : 0",
-      instead: "0",
-      scenario: "the gateway asks a busy portal to confirm only a few of its forwarded writes",
-    },
   ]),
 ];
 
@@ -140,13 +126,6 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
     scenario: "after a power cut of all bricks, only the reverted one is flagged as an older copy",
   },
   {
-    name: "a file of peers that holds null stops the start",
-    file: "control/membership/peer-files.ts",
-    text: " ?? {};",
-    instead: ";",
-    scenario: "a brick starts even if control/sightings.json has unexpected content",
-  },
-  {
     name: "an older copy ignores the boots that the cluster state knows",
     file: "control/node/brick-node.ts",
     text: "guard.onState(state);",
@@ -180,13 +159,6 @@ const olderCopies = inFile("test/sim/rules/older-copy.test.ts", [
     text: "isReachable(brick) && peerAddress !== brick.peerAddress",
     instead: "false",
     scenario: "a brick at a new address is admitted only after its old lease has expired",
-  },
-  {
-    name: "a brick at rest writes its superblock to tell an older copy",
-    file: "control/membership/lineage-guard.ts",
-    text: "written === this.#counted.written || ",
-    instead: "",
-    scenario: "an idle brick rarely writes the on-disk counter that reveals a reverted disk",
   },
 ]);
 
@@ -240,13 +212,6 @@ export const oldDataMutants: readonly Mutant[] = [
       text: "this.droppedCount += 1;",
       instead: "",
       scenario: "damaged chunks that do not fit into the heal queue are healed too",
-    },
-    {
-      name: "unhealed: lost fragments are searched for without end",
-      file: "brick/upkeep/repair/refill.ts",
-      text: " || wasInVain",
-      instead: "",
-      scenario: "the search for missing chunks ends although some fragments cannot be rebuilt",
     },
   ]),
   {

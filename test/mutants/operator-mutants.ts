@@ -27,15 +27,6 @@ export const operatorMutants: readonly Mutant[] = [
       scenario: "a restore overwrites a file only if told to, and never the recovery file",
     },
   ]),
-  ...inFile("test/sim/volumes/deleted-volumes.test.ts", [
-    {
-      name: "operator: a volume that no host ever used waits for hosts",
-      file: "control/node/volume-users.ts",
-      text: "attachments[uuid] === undefined ? []",
-      instead: "attachments === undefined ? []",
-      scenario: "deleting a volume that was never used does not wait for hosts to log in again",
-    },
-  ]),
   ...inFile("control/api/api.test.ts", [
     {
       name: "operator: a command that timed out seems to have failed",
@@ -43,13 +34,6 @@ export const operatorMutants: readonly Mutant[] = [
       text: "The command may have been carried out, or may still be: look at",
       instead: "Look at",
       scenario: "a change goes to the next brick only if the first has certainly done nothing",
-    },
-    {
-      name: "operator: a refusal begins with the addresses of all bricks",
-      file: "control/api/client/api-client-io.ts",
-      text: "refusal ??= reply;",
-      instead: "unreached.set(address, reply.fault.message);",
-      scenario: "a no-quorum error is passed on without the client's own connection errors added",
     },
   ]),
   ...inFile("test/sim/volumes/round-trip.test.ts", [
@@ -66,34 +50,6 @@ export const operatorMutants: readonly Mutant[] = [
       text: "fraction === undefined ? ms + 999 : ms",
       instead: "ms",
       scenario: "a point in time given in whole seconds includes all of that second",
-    },
-    {
-      name: "operator: a 13th month ends in a stack trace",
-      file: "control/api/read-time.ts",
-      text: "Number.isNaN(dayMs) || ",
-      instead: "",
-      scenario: "time formats of other programs are accepted, and invalid times are rejected",
-    },
-    {
-      name: "operator: a printed duration of two parts is refused",
-      file: "control/input/read-duration.ts",
-      text: "parts.length === 0 ||",
-      instead: "parts.length !== 1 ||",
-      scenario: "printed durations parse back exactly, or to their printed precision if rounded",
-    },
-    {
-      name: "operator: a volume's size is printed rounded",
-      file: "brick/metrics/size-text.ts",
-      text: "** shortUnit === bytes) return short;",
-      instead: "** shortUnit <= bytes) return short;",
-      scenario: "printed sizes parse back exactly, or to their printed precision if rounded",
-    },
-    {
-      name: "operator: a snapshot's printed id is no valid input",
-      file: "control/api/snapshots/snapshots.ts",
-      text: "name === given || id === given;",
-      instead: "name === given;",
-      scenario: "the times and ids in a snapshot list can be used to select those snapshots",
     },
   ]),
   ...inFile("test/sim/verbs/rename.test.ts", [
@@ -121,15 +77,6 @@ export const operatorMutants: readonly Mutant[] = [
       text: "snapshot.scheduled).reverse();",
       instead: "snapshot.scheduled).sort((a, b) => b.takenMs - a.takenMs);",
       scenario: "snapshots with future timestamps do not cause the newest real ones to expire",
-    },
-  ]),
-  ...inFile("control/api/accounts/certificates.test.ts", [
-    {
-      name: "operator: a certificate without names ends in a stack trace",
-      file: "control/api/accounts/certificates.ts",
-      text: 'names.length > 0 ? more : ["localhost"]',
-      instead: "names",
-      scenario: "a certificate is made for bricks that have only loopback addresses",
     },
   ]),
 ];

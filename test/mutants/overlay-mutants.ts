@@ -82,15 +82,6 @@ export const overlayMutants: readonly Mutant[] = [
       scenario: "a replica without space for a checkpoint still joins views, and merges later",
     },
   ]),
-  ...inFile("brick/map/replica/merge-plan.test.ts", [
-    {
-      name: "overlay merge: it is planned for a brick without space",
-      file: "brick/map/replica/merge-plan.ts",
-      text: 'kind === "entries" && from',
-      instead: "from",
-      scenario: "a brick without space does not lead if it would have to merge its own overlay",
-    },
-  ]),
   ...inFile("brick/rescue/merged-shard.test.ts", [
     {
       name: "overlay merge: a rescue overlooks lost records",

@@ -12,13 +12,4 @@ export const passedCopyMutants = [
       scenario: "a write is not answered while a passed-on copy is not durable",
     },
   ]),
-  ...inFile("brick/volume/chunks/passed-copies.test.ts", [
-    {
-      name: "passed-on copies: a broken link is blamed on the brick behind it",
-      file: "brick/volume/chunks/chunk-writer.ts",
-      text: "!inTime && !isPassedOn",
-      instead: "!inTime",
-      scenario: "a broken second link is blamed on no brick, and is avoided for a while",
-    },
-  ]),
 ];

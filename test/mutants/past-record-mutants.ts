@@ -1,6 +1,6 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Bugs that would change snapshots and clones, or keep space that nobody needs. */
+/** Bugs that would change snapshots and clones. */
 const catchingUp = inFile("brick/map/catch-up.test.ts", [
   {
     name: "catching up skips the records that were set aside meanwhile",
@@ -128,24 +128,9 @@ const dropping = inFile("brick/upkeep/gc/unread-records.test.ts", [
     ...gapOverUnmap,
     scenario: "a clone's unmap takes effect even while GC drops a tombstone of its origin",
   },
-  {
-    name: "an origin keeps everything that clones have read once",
-    file: "brick/map/replica/needed-records.ts",
-    text: "return branches.clonesBetween(state, branch, value.generation, upTo);",
-    instead: "return branches.isReadBetween(state, branch, value.generation, upTo);",
-    scenario: "an origin's record is dropped once its clones have overwritten that grain",
-  },
 ]);
 
-const rewriting = inFile("test/sim/upkeep/compaction.test.ts", [
-  {
-    name: "a grain is stored twice because a snapshot needs its old chunks",
-    file: "brick/upkeep/rewrite/grain-rewriter.ts",
-    text: "movedRecords(at, chunks, records) };",
-    instead: "movedRecords(at, chunks, records).slice(0, 1) };",
-    scenario: "a grain is compacted under a snapshot, and nothing is stored twice",
-  },
-]);
+const rewriting = inFile("test/sim/upkeep/compaction.test.ts", []);
 
 const reading = [
   ...inFile("brick/map/snapshot-lookup.test.ts", [

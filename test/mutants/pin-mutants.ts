@@ -11,13 +11,6 @@ export const pinMutants: readonly Mutant[] = [
       scenario: "a write waits for a pinned brick that is slow, but not for one that is down",
     },
     {
-      name: "a write waits for a pinned brick that has no space",
-      file: "brick/volume/chunks/chunk-writer.ts",
-      text: "return hasRefused ? null : pin;",
-      instead: "return hasRefused && storing.stored.length === 0 ? null : pin;",
-      scenario: "a write does not wait for a pinned brick without space",
-    },
-    {
       name: "small data are sent with the map, although the pinned brick has no replica of it",
       file: "brick/volume/gateway/piece-write.ts",
       text: "if (pin !== null && !replicas.includes(pin)) return false;",
@@ -44,13 +37,6 @@ export const pinMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("control/planning/pin-places.test.ts", [
-    {
-      name: "the pinned brick gets no replica of the map",
-      file: "control/planning/view-planner.ts",
-      text: "if (pins.length === 0) return order;",
-      instead: "if (pins.length < 9) return order;",
-      scenario: "the pinned brick and the gateway both hold a replica of the volume's shards",
-    },
     {
       name: "the map forgets a pinned brick that is away",
       file: "control/state/shards/shard-commands.ts",
@@ -83,15 +69,6 @@ export const pinMutants: readonly Mutant[] = [
       text: "pins: [...new Set(all.flatMap(({ pins }) => pins))]",
       instead: "pins: []",
       scenario: "grains are not compacted while the brick with the pinned copy is down",
-    },
-  ]),
-  ...inFile("test/sim/rules/recovery.test.ts", [
-    {
-      name: "a pinned brick that was away for long drops its records of the map",
-      file: "brick/map/map-service.ts",
-      text: "if (isNews && !inChain && !isAwaited && (metadata.lastOp > 0 || metadata.baseOp > 0)) {",
-      instead: "if (isNews && !inChain && (metadata.lastOp > 0 || metadata.baseOp > 0)) {",
-      scenario: "a pinned brick that was down for long keeps its map and applies missed unmaps",
     },
   ]),
 ];

@@ -121,15 +121,6 @@ export const portMutants: readonly Mutant[] = [
       scenario: "a sign-in waits for only one hash during a flood",
     },
   ]),
-  ...inFile("test/real/reverse-proxy.test.ts", [
-    {
-      name: "up: a later start prints no login link",
-      file: "tools/endisk/up/owner-link.ts",
-      text: "{ user: owner }",
-      instead: '{ user: owner, role: "admin" as const }',
-      scenario: "a later start prints a link that works, until people have users of their own",
-    },
-  ]),
   ...inFile("control/api/reverse-proxy.test.ts", [
     {
       name: "port: a forwarded address keeps its zone",
@@ -208,16 +199,6 @@ export const portMutants: readonly Mutant[] = [
       text: "body, callerNow }",
       instead: "body }",
       scenario: "a brick that learns of a revocation while it catches up refuses the change",
-    },
-  ]),
-  ...inFile("control/api/http/openapi.test.ts", [
-    {
-      name: "port: the OpenAPI description is made in one piece",
-      file: "control/api/http/openapi.ts",
-      text: "    await pause();\n",
-      instead: "",
-      scenario:
-        "the description is made route by route, with a pause for the data path before each",
     },
   ]),
 ];

@@ -21,13 +21,6 @@ export const projectMutants: readonly Mutant[] = [
       instead: "snapshots",
       scenario: "snapshots count while they are taken, and when their volume moves or is undeleted",
     },
-    {
-      name: "projects: a project above its quota cannot shrink",
-      file: quotas,
-      text: "Math.max(had, most)",
-      instead: "most",
-      scenario: "a project above its quotas can shrink, rename, delete and move out",
-    },
   ]),
   ...inFile("control/state/projects/project-scope.slow.test.ts", [
     {

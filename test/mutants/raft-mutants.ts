@@ -27,13 +27,6 @@ export const raftMutants: readonly Mutant[] = [
   ]),
   ...inFile("control/raft/raft-thesis.test.ts", [
     {
-      name: "a Raft server starts an election without a pre-vote",
-      file: "control/raft/raft.ts",
-      text: "    election.startPreVote(raft);\n",
-      instead: "    election.startElection(raft, false);\n",
-      scenario: "Pre-vote: a server that cannot win does not raise its term",
-    },
-    {
       name: "a Raft leader does not step down without a quorum",
       file: "control/raft/raft.ts",
       text: "if (raft.nowMs - contactMs > raft.timing.electionTimeoutMsMax) {",

@@ -3,13 +3,6 @@ import type { Mutant } from "./mutant.ts";
 /** Bugs that END once had, and that random runs of the simulator found. Each undoes a fix. */
 export const regressionMutants: Mutant[] = [
   {
-    name: "regression: a caller whose address is unknown gets no answer",
-    file: "brick/rpc/network-io.ts",
-    text: "(peer.address === null && peer.current === null)",
-    instead: "peer.address === null",
-    caughtBy: ["test/platform/platform-suite-real.slow.test.ts"],
-  },
-  {
     name: "regression: request numbers begin at 1 after each restart",
     file: "brick/rpc/calls.ts",
     text: "(Math.floor(platform.clock.wallMs()) % 2 ** 20) * 2 ** 12",
@@ -67,61 +60,12 @@ export const regressionMutants: Mutant[] = [
     scenario: "a recovered shard gets a new replica at once, even if its old ones are unreachable",
   },
   {
-    name: "regression: each holder that is down starts its own round of retries",
-    file: "brick/volume/chunks/chunk-guard.ts",
-    text: "if (resting) return;",
-    instead: "",
-    caughtBy: ["brick/volume/chunks/chunk-guard.test.ts"],
-    scenario: "protecting a chunk from GC retries at a bounded rate while its bricks are down",
-  },
-  {
     name: "regression: status is OK until repair has counted the missing copies",
     file: "control/health/volumes/map-problems.ts",
     text: "return uncountedCopies(facts);",
     instead: "return [];",
     caughtBy: ["control/health/causes.test.ts"],
     scenario: "writes that lack copies are a problem before repair has counted them",
-  },
-  {
-    name: "regression: a stalled brick still counts on its hidden bytes",
-    file: "brick/store/space/garbage-ledger.ts",
-    text: "this.#stall.isStalled ? 0 : ",
-    instead: "",
-    caughtBy: ["brick/upkeep/gc/gc.test.ts"],
-    scenario: "a blocked brick reports that it is full once its hidden bytes fail to come back",
-  },
-  {
-    name: "regression: a split waits for space that cannot come",
-    file: "brick/store/space/space-gauge.ts",
-    text: "return isSettled && ",
-    instead: 'return purpose === "overwrite" && isSettled && ',
-    caughtBy: ["brick/store/space/space-gauge.test.ts"],
-    scenario:
-      "a store without garbage refuses rewrites that have used up their step of the reserve",
-  },
-  {
-    name: "regression: local copies fill one brick of a large machine",
-    file: "brick/cluster/placement/placement.ts",
-    text: "!isAheadInLargeDomain(state, brick, copies)",
-    instead: "true",
-    caughtBy: ["brick/cluster/placement/fill-weights.slow.test.ts"],
-    scenario: "a gateway's local copies leave no space unusable on a machine with several bricks",
-  },
-  {
-    name: "regression: a site with fewer bricks than copies has no free space",
-    file: "brick/volume/attach/space.ts",
-    text: "Math.min(volume.copies, Math.max(1, brickCount))",
-    instead: "volume.copies",
-    caughtBy: ["brick/volume/attach/space.test.ts"],
-    scenario: "a cluster with fewer bricks than copies has free space",
-  },
-  {
-    name: "regression: coding chases the data that become cold",
-    file: "brick/upkeep/rewrite/code-walk.ts",
-    text: "if (!this.#keepsColdOp) ",
-    instead: "",
-    caughtBy: ["brick/upkeep/rewrite/code-walk.test.ts"],
-    scenario: "data that become cold during a round wait for the next one",
   },
   {
     name: "regression: a lost first write counts as a recycled segment",

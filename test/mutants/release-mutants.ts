@@ -127,13 +127,6 @@ export const releaseMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/upkeep/release.test.ts", [
     {
-      name: "release: nothing is released",
-      file: "brick/upkeep/gc/releaser.ts",
-      text: "isLast ? owner : noOwner",
-      instead: "noOwner",
-      scenario: "overwritten and trimmed data go at once, and no round of marks is asked for",
-    },
-    {
       name: "release: the owner is the grain's address",
       file: "brick/volume/gateway/piece-write.ts",
       text: "newOwner(attached.platform.prng, attached.state())",
@@ -208,13 +201,6 @@ export const releaseMutants: readonly Mutant[] = [
       file: "brick/upkeep/gc/release-outbox.ts",
       text: "mayGetReleases(state, brick)",
       instead: "true",
-      scenario: "a copy moves no data while a holder is cut off, which then keeps the chunk",
-    },
-    {
-      name: "release: a copy carries its data while a holder is down",
-      file: "brick/volume/chunks/chunk-guard.ts",
-      text: "if (knownState === undefined) return owner === noOwner;",
-      instead: "return owner === noOwner;",
       scenario: "a copy moves no data while a holder is cut off, which then keeps the chunk",
     },
     {

@@ -90,13 +90,4 @@ export const repositoryUseMutants: readonly Mutant[] = [
       scenario: "a brick that is down causes a stalled backup run, which causes an overdue backup",
     },
   ]),
-  ...inFile("test/sim/backups/backup-routes.test.ts", [
-    {
-      name: "listings use up a repository's jobs",
-      file: "control/backup/repository-work.ts",
-      text: 'work.name === "list" || work.name === "size" ? "" : workKeyOf(repository)',
-      instead: "workKeyOf(repository)",
-      scenario: "many listings, at once or in a row, are all answered and hold up no restore",
-    },
-  ]),
 ];

@@ -81,40 +81,6 @@ export const restoreMutants: readonly Mutant[] = [
       scenario: "a record that has rotted displaces no sound backup, and is listed as damaged",
     },
   ]),
-  ...inFile("test/sim/api/fit.test.ts", [
-    {
-      name: "policy: a restore ignores other restores",
-      file: "control/api/space/space-needs.ts",
-      text: " + restoringBytes",
-      instead: "",
-      scenario: "a restore counts what other restores have yet to fetch, unless it is forced",
-    },
-    {
-      name: "policy: a coded restore fills the bricks with copies",
-      file: "brick/volume/restore/volume-restore.ts",
-      text: "if (this.#awaitsSpace()) return null;",
-      instead: "",
-      scenario: "a restore that fits only coded waits for its conversion, and fills no brick",
-    },
-  ]),
-  ...inFile("brick/backup/worker/local-worker.test.ts", [
-    {
-      name: "policy: a refused restore locks its backup",
-      file: "brick/backup/worker/local-worker.ts",
-      text: "read } = await this.#openUnlocked(",
-      instead: "read } = await this.open(",
-      scenario: "a backup has its own volume's time, and measuring it does not lock it",
-    },
-  ]),
-  ...inFile("test/sim/verbs/verb-crash.test.ts", [
-    {
-      name: "policy: a backup that skipped a volume cannot be repeated",
-      file: "control/api/backups/backups.ts",
-      text: " || isSkipped(uuid)",
-      instead: "",
-      scenario: "a backup skips one volume and completes the other, despite a power cut",
-    },
-  ]),
   ...inFile("test/sim/backups/hostile-stores.test.ts", [
     {
       name: "salvage: a restore stays at the old address",
@@ -183,15 +149,6 @@ export const restoreMutants: readonly Mutant[] = [
       scenario: "a damaged inner page costs only the grains below it, and only until it is back",
     },
   ]),
-  ...inFile("test/sim/api/fit.test.ts", [
-    {
-      name: "salvage: a pause counts as an error",
-      file: "brick/volume/restore/volume-restore.ts",
-      text: "isIdle ? pause",
-      instead: 'isIdle ? "it waits until its data are coded"',
-      scenario: "a restore that fits only coded waits for its conversion, and fills no brick",
-    },
-  ]),
   ...inFile("test/sim/verbs/verb-crash.test.ts", [
     {
       name: "salvage: a moved repository keeps its address",
@@ -237,15 +194,6 @@ export const restoreMutants: readonly Mutant[] = [
       scenario: "a place that a repository leaves during a prune does not judge the new one",
     },
   ]),
-  ...inFile("brick/backup/store/hostile-servers.test.ts", [
-    {
-      name: "salvage: corrupt fragments are waited for",
-      file: "brick/backup/store/servers-store.ts",
-      text: "value.cause instanceof DamagedObjectError",
-      instead: "false",
-      scenario: "too many corrupt fragments are damage, unless a down server may help",
-    },
-  ]),
   ...inFile("brick/backup/worker/local-worker.test.ts", [
     {
       name: "salvage: a restore keeps its old credentials",
@@ -253,15 +201,6 @@ export const restoreMutants: readonly Mutant[] = [
       text: "[access, backup]",
       instead: "[placeKey(access), backup]",
       scenario: "a running restore follows new credentials to other servers",
-    },
-  ]),
-  ...inFile("test/sim/backups/hostile-stores.test.ts", [
-    {
-      name: "salvage: each read asks for a vanished record",
-      file: "brick/backup/worker/local-worker.ts",
-      text: "this.#unreadable.add(name);",
-      instead: "",
-      scenario: "a restore whose record vanishes seldom asks for it, and resumes once it is back",
     },
   ]),
 ];

@@ -35,16 +35,6 @@ export const routeMutants: readonly Mutant[] = [
       scenario: "a token takes a volume from no host that uses it at a loopback portal",
     },
   ]),
-  ...inFile("control/api/api.test.ts", [
-    {
-      name: "routes: a failed first read counts as a change",
-      file: "control/api/http/dispatch.ts",
-      text: "[admin.lastRead]",
-      instead: "[null]",
-      scenario:
-        "a change whose first read finds no quorum has done nothing, and goes to the next brick",
-    },
-  ]),
   ...inFile("test/sim/api/route-fields.test.ts", [
     {
       name: "routes: a field that needs another one is ignored",

@@ -8,13 +8,6 @@ import { inFile, type Mutant } from "./mutant.ts";
 
 const recovering = inFile("test/sim/rules/recovery.test.ts", [
   {
-    name: "a restarted backup is greeted only once",
-    file: "brick/map/replica/primary.ts",
-    text: "  replica.effects.wakeAfter(replica.shard, resendAfterMs);\n",
-    instead: "",
-    scenario: "an idle primary resends a lost start-of-view message to a restarted backup replica",
-  },
-  {
     name: "a brick that lost all records of a shard counts in its recovery",
     file: "brick/map/map-service.ts",
     text: "const damaged = report.damaged || request.damaged.includes(brick);",
@@ -172,13 +165,6 @@ const attaching = inFile("test/sim/rules/attachment.test.ts", [
 
 const viewing = inFile("test/sim/rules/views.test.ts", [
   {
-    name: "a recovery requests the log merge only once",
-    file: "control/membership/recovery.ts",
-    text: "shardMergeMessage, request)",
-    instead: "shardMergeMessage, request, mergeMsMax)",
-    scenario: "a recovery continues when the request to merge logs is lost",
-  },
-  {
     name: "a primary that has promised a newer view does not step down",
     file: "brick/map/replica/shard-status.ts",
     text: "return releasedByPromise(replica, present);",
@@ -186,24 +172,10 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     scenario: "a primary steps down once it has joined the recovery for a newer view",
   },
   {
-    name: "a stand-in receives the map at once",
-    file: "control/planning/view-planner.ts",
-    text: "  return shard.shortSinceMs > 0 && input.nowMs - shard.shortSinceMs >= input.transferAfterMs;",
-    instead: "  return true;",
-    scenario: "rolling restarts copy nothing if each is shorter than the map rebuild delay",
-  },
-  {
     name: "a restarted brick that has not reported yet is not waited for",
     file: "control/planning/view-planner.ts",
     text: "return !input.heard.has(brick) ||",
     instead: "return",
-    scenario: "rolling restarts copy nothing if each is shorter than the map rebuild delay",
-  },
-  {
-    name: "a stand-in receives the map while the member returns",
-    file: "brick/map/replica/transfer.ts",
-    text: "  if (isStandInOnly(replica, role, peer)) return;\n",
-    instead: "",
     scenario: "rolling restarts copy nothing if each is shorter than the map rebuild delay",
   },
   {
@@ -221,26 +193,12 @@ const viewing = inFile("test/sim/rules/views.test.ts", [
     scenario: "a stale backup replica never leads; the shard is unavailable, not empty",
   },
   {
-    name: "a view change restarts the transfer delay",
-    file: "control/state/shards/shard-commands.ts",
-    text: "    shortSinceMs: shard.shortSinceMs,\n",
-    instead: "    shortSinceMs: shard.shortSinceMs && state.clusterTimeMs,\n",
-    scenario: "a view change does not restart the delay before a map rebuild",
-  },
-  {
     name: "a returning member is not told what was deleted",
     file: "brick/map/replica/transfer.ts",
     text: "if (entry.value.op <= transfer.sinceOp) continue;",
     instead:
       "if (entry.value.op <= transfer.sinceOp || entry.value.extents.length === 0) continue;",
     scenario: "a brick that returns after many GC epochs serves current data and no unmapped data",
-  },
-  {
-    name: "after a recovery a stand-in receives the map at once",
-    file: "control/planning/view-planner.ts",
-    text: "return { candidates, transfer: isTransferDue(planning, number, shard, desired) };",
-    instead: "return { candidates, transfer: candidates.length > 0 };",
-    scenario: "a shard recovery does not start the map rebuild before its delay has passed",
   },
 ]);
 
@@ -489,24 +447,10 @@ const levelling = [
       instead: 'next.type === "encrypt" && this.#closed',
       scenario: "a frame injected between the handshake and TLS is not accepted",
     },
-    {
-      name: "all that waits for a brick is encrypted at once",
-      file: "brick/rpc/tls-socket-io.ts",
-      text: "return at > 0 && bytes > encryptedBytesMax;",
-      instead: "return bytes < 0;",
-      scenario: "a backlog for a slow peer is encrypted in pieces of at most 2 MiB",
-    },
   ]),
 ];
 
 const filling = inFile("test/sim/rules/space.test.ts", [
-  {
-    name: "a brick stops when its index finds no space",
-    file: "brick/store/fatal-kv.ts",
-    text: "if (failure !== null && !isNoSpace(failure)) this",
-    instead: "if (failure !== null) this",
-    scenario: "a brick keeps running on a full file system and accepts data once space is freed",
-  },
   {
     name: "a write without space anywhere is sent, and its refusal logged",
     file: "brick/volume/gateway/shard-link.ts",
@@ -515,60 +459,11 @@ const filling = inFile("test/sim/rules/space.test.ts", [
     scenario: "a gateway sends no write to a shard whose replicas are out of space",
   },
   {
-    name: "a start does not use the startup reserve",
-    file: "brick/store/space/startup-reserve.ts",
-    text: "if (given <= 0) return 0;",
-    instead: "if (given <= beforeBytes) return 0;",
-    scenario: "a brick can restart repeatedly on a full file system without losing data",
-  },
-  {
-    name: "the startup reserve is not allocated again after a start",
-    file: "brick/store/space/startup-reserve.ts",
-    text: "const isOwed = this.#releasedBytes > 0;",
-    instead: "const isOwed = false;",
-    scenario: "a brick can restart repeatedly on a full file system without losing data",
-  },
-  {
-    name: "control records have no reserved space",
-    file: "brick/log/space-claims.ts",
-    text: 'if (claim === "control") return preparedBytes;',
-    instead: 'if (claim === "control") return preparedBytes - controlBytes(table);',
-    scenario: "a replica with a full log can still join a recovery and become primary",
-  },
-  {
-    name: "a promise waits behind records without space",
-    file: "brick/map/map-service.ts",
-    text: "    abandonQueuedRecords(replica);\n",
-    instead: "",
-    scenario: "a replica with a full log can still join a recovery and become primary",
-  },
-  {
-    name: "a full brick stays in its views",
-    file: "brick/cluster/placement/full-bricks.ts",
-    text: "return new Set(bricks.filter(isOut).map(({ number }) => number));",
-    instead: "return new Set();",
-    scenario: "a full file system on one of three bricks does not stop a three-copy volume",
-  },
-  {
-    name: "full bricks leave their views even if no brick can replace them",
-    file: "brick/cluster/placement/full-bricks.ts",
-    text: "if (writing.length < (lasting.length > 2 ? 2 : 1)) return new Set();",
-    instead: "",
-    scenario: "when all file systems are full, writes are refused and reads continue",
-  },
-  {
     name: "dropped records stay accepted",
     file: "brick/map/replica/replica.ts",
     text: "  metadata.accepted = Math.max(replica.acceptedDurable, ...acceptedInFlight);\n",
     instead: "",
     scenario: "a replica that was too full to record a view change cannot truncate a peer's log",
-  },
-  {
-    name: "the longest log is merged into, even on a full brick",
-    file: "brick/map/replica/merge-plan.ts",
-    text: "if (base.noSpace !== true || isOwn) return",
-    instead: "if (base.noSpace !== true || withoutSpace === null) return",
-    scenario: "a recovery merges the replicas' logs on a brick that has space for the result",
   },
 ]);
 

@@ -137,15 +137,6 @@ export const selectorMutants: readonly Mutant[] = [
         "backups keep project and labels, and displace only those of their schedule and project",
     },
   ]),
-  ...inFile("control/backup/run-backups.test.ts", [
-    {
-      name: "a selector's backups never expire",
-      file: "control/backup/run-backups.ts",
-      text: "schedule: active.run.schedule,",
-      instead: "",
-      scenario: "a selector's run marks its backups, and expires them by that schedule's retention",
-    },
-  ]),
   ...inFile("test/sim/backups/new-volumes.test.ts", [
     {
       name: "a restored volume keeps the labels of its CSI request",

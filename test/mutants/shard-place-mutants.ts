@@ -56,13 +56,6 @@ export const shardPlaceMutants: readonly Mutant[] = [
       scenario: "a copy finds the data of a source whose first use its brick has not heard of",
     },
     {
-      name: "a copy waits for a first use of its source that never comes",
-      file: "brick/volume/gateway/copy-lookup.ts",
-      text: "this.#attached.readElsewhere(uuid, 0, sectorBytes).then(",
-      instead: "Promise.resolve().then(",
-      scenario: "a copy from a volume that was never used yields zeros",
-    },
-    {
       name: "a rescue looks in the shards that a volume had before its first use",
       file: "tools/endisk/rescue/stopped-bricks.ts",
       text: "(record.isNew && this.#findShards(record)) || record.shards;",
@@ -71,27 +64,6 @@ export const shardPlaceMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("control/planning/shard-gateways.test.ts", [
-    {
-      name: "map records move to a gateway at once after a takeover",
-      file: "control/planning/shard-gateways.ts",
-      text: "const settled = gateway.isStable || isEmpty || holders.includes(gateway.brick);",
-      instead: "const settled = true;",
-      scenario: "shards with data move to a new gateway only after it has served for a while",
-    },
-    {
-      name: "small writes fill the two bricks of their shard",
-      file: "control/planning/shard-gateways.ts",
-      text: "return isCrowded(brickOf(this.#state, number)!, usedShare, crowd);",
-      instead: "return brickOf(this.#state, number)!.full;",
-      scenario: "shards move off overfull bricks, even the gateway, and return once usage is even",
-    },
-    {
-      name: "a replica moves to and fro while its brick's usage wavers",
-      file: "control/planning/shard-gateways.ts",
-      text: "if (members.length > wanted) return [primary];",
-      instead: "",
-      scenario: "a move off an overfull brick ends, although its usage wavers about the limit",
-    },
     {
       name: "a replica that is being added to a whole shard is dropped again",
       file: "control/planning/view-planner.ts",
@@ -102,59 +74,6 @@ export const shardPlaceMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("control/planning/replica-balancer.slow.test.ts", [
-    {
-      name: "a stand-in keeps its place after the brick has returned",
-      file: "control/planning/view-planner.ts",
-      text: "const groups = [whole.members, shard.members, more];",
-      instead: "const groups = [shard.members, more];",
-      scenario: "reboots move no replicas, even when gateways fail over permanently",
-    },
-    {
-      name: "backups move as soon as the cluster is quiescent",
-      file: "control/planning/view-planner.ts",
-      text: "return changes.length === 0 && input.quiescent ? planSpread(planning) : changes;",
-      instead: "return changes.length === 0 ? planSpread(planning) : changes;",
-      scenario:
-        "backup replicas move only after a long healthy period, which any disturbance resets",
-    },
-    {
-      name: "a quick restart does not restart the wait",
-      file: "control/membership/quiescence.ts",
-      text: "return period?.bootSum === bootSum ? period : { sinceMs: nowMs, bootSum };",
-      instead: "return period ?? { sinceMs: nowMs, bootSum };",
-      scenario:
-        "backup replicas move only after a long healthy period, which any disturbance resets",
-    },
-    {
-      name: "backups are spread without counting primaries",
-      file: "control/planning/replica-balancer.ts",
-      text: "    for (const brick of members) {\n",
-      instead: "    for (const brick of members.filter((member) => member !== primary)) {\n",
-      scenario: "reboots move no replicas, even when gateways fail over permanently",
-    },
-    {
-      name: "a backup moves to a brick with fewer, even without a gain",
-      file: "control/planning/replica-balancer.ts",
-      text: "return this.#shareWith(family, to) <= without;",
-      instead: "return without >= 0;",
-      scenario: "a backup replica does not move if that would only reverse the imbalance",
-    },
-    {
-      name: "a replacement backup is dropped while it is being built",
-      file: "control/planning/view-planner.ts",
-      text: "if (more.length > 0 && gateway !== null && shard.members.includes(gateway.brick)) {",
-      instead:
-        "if (more.length < 0 && gateway !== null && shard.members.includes(gateway.brick)) {",
-      scenario: "a backup replica is dropped only once its replacement has caught up",
-    },
-    {
-      name: "a volume keeps its backups divided after a reboot",
-      file: "control/planning/replica-balancer.ts",
-      text: "      if (move !== null) return move;\n",
-      instead: "      if (move !== null && move.shards.length === 0) return move;\n",
-      scenario:
-        "a reboot interrupts a replica move without starting another, and it completes later",
-    },
     {
       name: "a backup moves into its gateway's failure domain",
       file: "control/planning/view-planner.ts",

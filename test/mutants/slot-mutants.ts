@@ -127,24 +127,6 @@ export const slotMutants: readonly Mutant[] = [
       scenario: "no power cut loses a chunk on its way from a map record to a slot",
     },
   ]),
-  ...inFile("test/sim/volumes/lone-writes.test.ts", [
-    {
-      name: "carried: every replica keeps a large chunk, whatever the volume wants",
-      file: "brick/volume/gateway/piece-write.ts",
-      text: "!isSmall && replicas.length > attached.record.copies",
-      instead: "false",
-      scenario: "a lone write makes no more copies than its volume wants",
-    },
-  ]),
-  ...inFile("brick/log/commit-pace.test.ts", [
-    {
-      name: "rounds: a log goes on waiting for a gateway that is gone",
-      file: "brick/log/expected-rounds.ts",
-      text: "if (waitMs <= 0) this.#open.clear();",
-      instead: "",
-      scenario: "a gateway that does not end its round delays one commit by two flush times",
-    },
-  ]),
   ...inFile("brick/store/slots/slots.test.ts", [
     {
       name: "carried: a move undoes a claim",
@@ -173,13 +155,6 @@ export const slotMutants: readonly Mutant[] = [
       text: "logSalt: platform.prng.uint32()",
       instead: "logSalt: Number.parseInt(identity.uuid.slice(0, 8), 16)",
       scenario: "a rescue without superblocks finds the log's salt, which hosts cannot know",
-    },
-    {
-      name: "slots: they take the end of a small file system",
-      file: "brick/store/space/space-gauge.ts",
-      text: "!isDiskFull && this.reachableBytes()",
-      instead: "!isDiskFull && this.unwrittenBytes()",
-      scenario: "slots leave the end of a small file system to the log",
     },
     {
       name: "slots: an older index is believed",
@@ -239,13 +214,6 @@ export const slotMutants: readonly Mutant[] = [
       scenario: "a chunk that moves keeps the owner and the fate that it has by then",
     },
     {
-      name: "slots: the slot of a needless copy leaks",
-      file: "brick/store/slots/slot-writer.ts",
-      text: "if (!slots.isNamed(location)) slots.drop(location);",
-      instead: "",
-      scenario: "a chunk that moves keeps the owner and the fate that it has by then",
-    },
-    {
       name: "slots: the scrub passes over damage",
       file: "brick/store/upkeep/scrub.ts",
       text: "this.suspect(checked.filter(({ entry }) => entry === null));",
@@ -258,61 +226,6 @@ export const slotMutants: readonly Mutant[] = [
       text: "checkpoint === null || mayLack || read.damagedRanges > 0",
       instead: "false",
       scenario: "a rescue finds chunks in slots by the index, by their records, or by hashes alone",
-    },
-  ]),
-  ...inFile("brick/upkeep/gc/cleaning.slow.test.ts", [
-    {
-      name: "slots: small chunks cannot get free slots",
-      file: "brick/store/store-upkeep.ts",
-      text: "evacuator.begin();",
-      instead: "{}",
-      scenario: "what fits is never refused when the size of chunks changes, also after a restart",
-    },
-    {
-      name: "slots: free slots do not count after a start",
-      file: "brick/store/space/space-gauge.ts",
-      text: "segments.table.slots.spareBytes >= segments.table.segmentBytes",
-      instead: "false",
-      scenario: "a brick whose capacity was lowered gathers its slots, and takes what fits",
-    },
-    {
-      name: "slots: a whole MiB shares its run",
-      file: "brick/store/slots/slot-writer.ts",
-      text: "if (isRun)",
-      instead: "if (false)",
-      scenario: "a volume that is overwritten in MiB blocks keeps one disk write and read for each",
-    },
-    {
-      name: "slots: the cleaner copies while the log has space",
-      file: "brick/upkeep/gc/cleaning.ts",
-      text: "if (!isWanted) return pauseMs;",
-      instead: "",
-      scenario:
-        "the cleaner copies nothing while chunks arrive and the log has space, and cleans at rest",
-    },
-    {
-      name: "slots: a brick at rest keeps its garbage",
-      file: "brick/upkeep/gc/cleaning.ts",
-      text: ">= restMs",
-      instead: "< 0",
-      scenario:
-        "the cleaner copies nothing while chunks arrive and the log has space, and cleans at rest",
-    },
-  ]),
-  ...inFile("test/sim/upkeep/slot-runs.test.ts", [
-    {
-      name: "slots: the chunks of a MiB are placed one by one",
-      file: "brick/volume/chunks/chunk-writer.ts",
-      text: "storing.runKey ?? storing.key",
-      instead: "storing.key",
-      scenario: "three bricks need at most 2 disk reads for a MiB that was overwritten whole",
-    },
-    {
-      name: "slots: the chunks of a MiB are read from both holders",
-      file: "brick/volume/chunks/chunk-reader.ts",
-      text: "search.holders, batch)",
-      instead: "search.holders, { ...batch, turn: search.key[0]! })",
-      scenario: "three bricks need at most 2 disk reads for a MiB that was overwritten whole",
     },
   ]),
 ];

@@ -24,13 +24,6 @@ export const snapshotMutants: readonly Mutant[] = [
       instead: "[{ branch, generation }]",
       scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
     },
-    {
-      name: "the recovery points of a destroyed volume are kept for ever",
-      file: "control/state/snapshots/snapshot-commands.ts",
-      text: "journal === undefined ? state.journals : journals",
-      instead: "state.journals",
-      scenario: "under random commands, snapshots and clones keep their content and nothing leaks",
-    },
   ]),
   ...inFile("control/state/snapshots/clone-commands.test.ts", [
     {

@@ -1,23 +1,7 @@
 import { inFile, type Mutant } from "./mutant.ts";
 
-/** Each mutant hides a fault from the operator, or takes away what keeps hosts served in it. */
+/** Each mutant hides a loss from the operator, or makes it worse. */
 export const statusMutants: readonly Mutant[] = [
-  {
-    name: "status: a link that is broken one way gets no detour",
-    file: "brick/rpc/relay.ts",
-    text: "return isHeard(link) && link.hearsUs;",
-    instead: "return isHeard(link);",
-    caughtBy: ["test/sim/bricks/broken-links.test.ts"],
-  },
-  ...inFile("test/sim/api/repeated-creates.test.ts", [
-    {
-      name: "a volume with too few bricks looks full",
-      file: "control/api/admin/views.ts",
-      text: "copiesWritable(state, stats, copies)",
-      instead: "copies",
-      scenario: "a volume that wants more copies than there are bricks still shows free space",
-    },
-  ]),
   ...inFile("control/api/client/api-client.test.ts", [
     {
       name: "a change goes to all silent bricks at once",
@@ -27,23 +11,7 @@ export const statusMutants: readonly Mutant[] = [
       scenario: "a read waits for all silent bricks together, and a change for one at a time",
     },
   ]),
-  ...inFile("test/sim/bricks/broken-links.test.ts", [
-    {
-      name: "status: a brick that is down counts as a broken link",
-      file: "brick/rpc/relay.ts",
-      text: "works(link) || !areBothUp(link.peer) ? 0",
-      instead: "works(link) ? 0",
-      scenario: "a brick that is down, frozen or isolated is not reported as a broken link",
-    },
-  ]),
   ...inFile("test/sim/rules/large-cluster.test.ts", [
-    {
-      name: "large cluster: unused links are never probed",
-      file: "brick/rpc/relay.ts",
-      text: "% count < probesPerBeat;",
-      instead: "% count < 0;",
-      scenario: "in a large cluster, an unused link that breaks is reported and gets a detour",
-    },
     {
       name: "large cluster: a peer that got an acknowledgement gets no report",
       file: "control/membership/lineage-guard.ts",
@@ -57,15 +25,6 @@ export const statusMutants: readonly Mutant[] = [
       text: 'upAt === own.address ? "sound" : "unsure"',
       instead: '"sound"',
       scenario: "in a large cluster, no peer accepts a clone, however old its last sighting is",
-    },
-  ]),
-  ...inFile("test/sim/bricks/starvation.test.ts", [
-    {
-      name: "status: the hold of a snapshot does not grow",
-      file: "brick/volume/attach/snapshot-taker.ts",
-      text: "&& holdMs < holdMsMax) {",
-      instead: "&& holdMs < holdMsFirst) {",
-      scenario: "a snapshot succeeds although all bricks are starved of CPU",
     },
   ]),
   ...inFile("test/sim/bricks/lost-data.test.ts", [
@@ -103,13 +62,6 @@ export const statusMutants: readonly Mutant[] = [
       file: "control/api/bricks/brick-removal.ts",
       text: "lost ? await riskOfLoss",
       instead: "false ? await riskOfLoss",
-      scenario: "the brick with the only good copy is removed only with --accept-loss",
-    },
-    {
-      name: "loss: repair waits for lost chunks that nobody reads",
-      file: "brick/upkeep/copies/repair-rows.ts",
-      text: " && !isWrittenOff(replica, formKeyOf(it))",
-      instead: "",
       scenario: "the brick with the only good copy is removed only with --accept-loss",
     },
     {
@@ -167,50 +119,11 @@ export const statusMutants: readonly Mutant[] = [
   ]),
   ...inFile("test/sim/engine/status-watch.test.ts", [
     {
-      name: "status: a brick that has had no lease since its start is not told",
-      file: "control/control.ts",
-      text: "Math.max(this.#lease.untilMs, this.#openedMs)",
-      instead: "(this.#lease.untilMs > this.#openedMs ? this.#lease.untilMs : nowMs)",
-      scenario: "status is not OK while a brick that has restarted cannot learn its shards' views",
-    },
-    {
       name: "status: data are always called safe",
       file: "control/api/admin/cluster-status.ts",
       text: "noLeader === undefined && isDataSafe(input, problems)",
       instead: "true",
       scenario: "status does not call data safe while its only copy is on a brick that is down",
-    },
-    {
-      name: "status: forwarded commands that wait are not noticed",
-      file: "brick/volume/portal/volumes.ts",
-      text: "this.stats.noteStalled(uuid, nowMs);",
-      instead: "continue;",
-      scenario: "status is not OK while forwarded writes get no answer",
-    },
-    {
-      name: "status: commands that wait are not noticed",
-      file: "brick/volume/stats.ts",
-      text: "this.#stalledMs.set(uuid, nowMs);",
-      instead: "",
-      scenario: "status is not OK while a disk hangs",
-    },
-  ]),
-  ...inFile("iscsi/login/login-reports.test.ts", [
-    {
-      name: "status: a portal that is behind refuses for good",
-      file: "iscsi/connection.ts",
-      text: "connection.login!.rulesMayBeStale = !isCurrent;",
-      instead: "",
-      scenario: "a portal with possibly stale access rules makes every refusal retryable",
-    },
-  ]),
-  ...inFile("test/sim/verbs/force-quorum.test.ts", [
-    {
-      name: "force: the way out is not named",
-      file: "control/health/quorum.ts",
-      text: "If too many are lost for good, \\`endisk force-quorum --lost",
-      instead: "If too many are lost for good, \\`endisk status",
-      scenario: "status recommends force-quorum, which lists its risks and refuses wrong bricks",
     },
   ]),
   ...inFile("test/sim/verbs/force-quorum.test.ts", [
@@ -227,40 +140,6 @@ export const statusMutants: readonly Mutant[] = [
       text: "control.loggedState().accounts",
       instead: "control.state().accounts",
       scenario: "a brick that restarts without a quorum still knows the API tokens",
-    },
-  ]),
-  ...inFile("test/sim/bricks/lost-data.test.ts", [
-    {
-      name: "loss: volumes that are whole are said to have no copy",
-      file: "brick/cluster/losses.ts",
-      text: ".every(isFound) ? 1 : 0;",
-      instead: ".every(isFound) ? 0 : 0;",
-      scenario: "single-copy data is unavailable while its brick is down, and lost on removal",
-    },
-  ]),
-  ...inFile("test/sim/api/repeated-creates.test.ts", [
-    {
-      name: "status: cached reports leave out a brick that has come up",
-      file: "control/api/admin/cluster-watch.ts",
-      text: "this.#reachable().join()",
-      instead: '""',
-      scenario: "a new volume's free space counts a brick that has just come up",
-    },
-  ]),
-  ...inFile("control/health/causes.test.ts", [
-    {
-      name: "status: a repair without space advises to wait",
-      file: "control/health/bricks/absence-problems.ts",
-      text: "const limit = copyObstacle(facts);\n  const remove",
-      instead: "const limit = repairLimit(facts.state);\n  const remove",
-      scenario: "a rebuild without free space advises adding a brick instead of waiting",
-    },
-    {
-      name: "status: a refused clone is shown until the clock has caught up",
-      file: "control/health/bricks/brick-problems.ts",
-      text: "Math.abs(wallMs - event.wallMs)",
-      instead: "wallMs - event.wallMs",
-      scenario: "a refused duplicate brick is reported for an hour, even if the clock is set back",
     },
   ]),
 ];

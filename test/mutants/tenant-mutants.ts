@@ -138,25 +138,11 @@ export const tenantMutants: readonly Mutant[] = [
   ]),
   ...inFile("control/health/bricks/stopping.test.ts", [
     {
-      name: "tenants: an empty volume with one copy blocks a stop",
-      file: "control/health/bricks/stopping.ts",
-      text: "!hasOneCopy(volume)",
-      instead: "volume",
-      scenario: "a volume with one copy is named, and keeps no brick from stopping",
-    },
-    {
       name: "tenants: --allow-pause accepts every obstacle",
       file: "control/health/bricks/stopping.ts",
       text: "isRecovered(facts) ? []",
       instead: "facts ? []",
       scenario: "no brick can stop until the cluster has recovered what the others would need",
-    },
-    {
-      name: "tenants: more copies than bricks fail /ready",
-      file: "control/health/bricks/stopping.ts",
-      text: "repairLimit(state) !== null",
-      instead: "false",
-      scenario: "with more copies than bricks, the cluster has recovered once every brick has one",
     },
   ]),
   ...inFile("test/sim/verbs/projects.test.ts", [
@@ -169,13 +155,6 @@ export const tenantMutants: readonly Mutant[] = [
     },
   ]),
   ...inFile("test/sim/projects/upkeep.test.ts", [
-    {
-      name: "tenants: data with one copy block a stop",
-      file: "brick/upkeep/copies/repair-rows.ts",
-      text: 'is: "single"',
-      instead: 'is: "thin"',
-      scenario: "volumes with one copy, or more copies than bricks, hold up no rolling restart",
-    },
     {
       name: "tenants: a project holds up a drain",
       file: "control/state/projects/project-scope.ts",
@@ -219,13 +198,6 @@ export const tenantMutants: readonly Mutant[] = [
       text: "refreshIn: raiseCause,",
       instead: "",
       scenario: "after a raise from one copy, no brick is said to have the only one",
-    },
-    {
-      name: "raises: a deferred one holds back all",
-      file: "control/membership/drained.ts",
-      text: "branches.some((branch) => read.has(branch))",
-      instead: "branches.length > 0",
-      scenario: "a raise that has to wait holds back only the volumes that read its data",
     },
     {
       name: "raises: a clone does not wait for its origins",

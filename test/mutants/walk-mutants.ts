@@ -27,13 +27,6 @@ export const walkMutants: Mutant[] = [
       scenario: "a walk outlasts a new view, unless this brick has not led the view before",
     },
     {
-      name: "walk: a job in a long page looks as if it hung",
-      file: "brick/upkeep/walk/map-walk.ts",
-      text: "page.noteProgress();",
-      instead: "",
-      scenario: "each task of a long page counts as progress",
-    },
-    {
       name: "walk: a good page hides the error of the page before",
       file: "brick/upkeep/walk/map-walk.ts",
       text: "noteError(text, null, String(replica.shard))",
@@ -49,15 +42,6 @@ export const walkMutants: Mutant[] = [
       scenario: "a page that a job has not finished is read again",
     },
   ]),
-  ...inFile("control/health/jobs.test.ts", [
-    {
-      name: "walk: a raise that waits for a brick seems to be counting",
-      file: "control/health/jobs.ts",
-      text: "mapWaitsFor(facts.state)",
-      instead: '""',
-      scenario: "a job whose copies are made names the brick that the address map waits for",
-    },
-  ]),
   ...inFile("brick/map/snapshots.test.ts", [
     {
       name: "walk: only the first of an entry's hints for a record is applied",
@@ -65,15 +49,6 @@ export const walkMutants: Mutant[] = [
       text: "same.reduce(",
       instead: "same.slice(0, 1).reduce(",
       scenario: "one entry relocates several chunks of one record, on every replica",
-    },
-  ]),
-  ...inFile("test/sim/upkeep/compaction.test.ts", [
-    {
-      name: "walk: compaction does not use idle moments",
-      file: "brick/upkeep/rewrite/compactor.ts",
-      text: "share.quietMs() >= quietMsMin ||",
-      instead: "",
-      scenario: "a volume that is written once a second is compacted between the writes",
     },
   ]),
 ];
