@@ -46,7 +46,7 @@ export function App() {
   const code = answer === null || answer.ok ? "" : answer.fault.code;
   useEffect(() => {
     if (code === "" || code === "sign_in") return;
-    const timer = setInterval(ask, retryMs);
+    const timer = setInterval(() => void ask(), retryMs);
     return () => clearInterval(timer);
   }, [code]);
   // A link from `endisk login` opens the form even if somebody is signed in.

@@ -15,7 +15,7 @@ export function TestRepository({ name, onClose }: { name: string; onClose: () =>
     ReplyOf<"POST /v1/repositories/{name}/test">
   > | null>(null);
   useEffect(() => {
-    api("POST /v1/repositories/{name}/test", { name }).then(setAnswer);
+    void api("POST /v1/repositories/{name}/test", { name }).then(setAnswer);
   }, [name]);
   return html`<${Dialog} title=${`Test of ${name}`} onClose=${onClose}>
     ${whenLoaded(

@@ -54,7 +54,7 @@ function RecoveryKey({ onClose }: { onClose: () => void }) {
       if (!isOpen) return;
       setProgress(secret.ok ? secret.value.progress : undefined);
       if (!secret.ok) setReply(secret);
-      else if (secret.value.progress !== undefined) setTimeout(ask, pollEveryMs);
+      else if (secret.value.progress !== undefined) setTimeout(() => void ask(), pollEveryMs);
       else setReply(await api("GET /v1/secret/recovery-key"));
     };
     void ask();

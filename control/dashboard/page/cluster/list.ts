@@ -41,7 +41,7 @@ export function useReply<Name extends RouteName & `GET ${string}`>(
   useEffect(() => {
     const turn = ++turns.asked;
     let timer = 0;
-    api(route, ...([fields] as FieldsOf<Name>)).then((reply) => {
+    void api(route, ...([fields] as FieldsOf<Name>)).then((reply) => {
       // While a brick is frozen, every reply may come after the next request. It still counts.
       if (turn < turns.answered) return;
       turns.answered = turn;

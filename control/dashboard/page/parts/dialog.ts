@@ -71,7 +71,7 @@ function useLosses(change: Change | undefined) {
       const losses = await change.losses();
       if (isWanted) setKnown({ key: change.key, losses });
     };
-    const timer = setTimeout(ask, known === undefined ? 0 : typingMs);
+    const timer = setTimeout(() => void ask(), known === undefined ? 0 : typingMs);
     return () => {
       isWanted = false;
       clearTimeout(timer);
