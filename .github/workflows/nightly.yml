@@ -18,7 +18,7 @@ jobs:
         script:
           - sim -- --soak --minutes 120
           - sim -- --soak --minutes 120 --small-batches
-          - fuzz
+          - dev -- fuzz
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
@@ -44,4 +44,4 @@ jobs:
           node-version: 20
           cache: npm
       - run: npm ci
-      - run: npm run mutants -- --part ${{ matrix.part }}/4
+      - run: npm run dev -- mutants --part ${{ matrix.part }}/4

@@ -48,4 +48,4 @@ jobs:
           init-shell: none
       - run: npm ci
       - run: npm run test:install -- ${{ matrix.tier }}
-      - run: npm run test:${{ matrix.tier }}
+      - run: npm run dev -- ${{ matrix.tier }}

@@ -15,8 +15,8 @@ import { openStore, StoreStory, StoreWork } from "./testing/store-story.ts";
 import { DiskImage, TracePlatform } from "./testing/trace-disk.ts";
 
 /**
- * A sample of `npm run crash-states`, which simulates a power cut at every point of a long run, and
- * in every short sequence of operations.
+ * A sample of `npm run dev -- crash-states`, which simulates a power cut at every point of a long
+ * run, and in every short sequence of operations.
  */
 
 function sum(counts: StateCounts): number {

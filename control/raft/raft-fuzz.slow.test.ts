@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../brick/platform/prng.ts";
+import { askedCount } from "../../test/tiers/run-size.ts";
 import { configurationOf } from "./raft-state.ts";
 import type { Entry, Hole } from "./raft-types.ts";
 import { Cluster, type Server } from "./testing/raft-cluster.ts";
 
-const seedCount = Number(process.env.RAFT_SEEDS ?? 250);
-const firstSeed = Number(process.env.RAFT_SEED ?? 1);
+const seedCount = askedCount ?? 250;
+const firstSeed = Number(process.env.SEED ?? 1);
 
 for (let group = 0; group < 5; group += 1) {
   test(`Raft stays safe under random faults and then recovers, part ${group + 1}`, () => {

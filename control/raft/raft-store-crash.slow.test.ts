@@ -5,7 +5,7 @@ import { exploreCrashes, type StateCounts } from "../../brick/store/testing/cras
 import { sized } from "../../test/tiers/run-size.ts";
 import { recordRaft } from "./testing/story.ts";
 
-/** A sample of the crash states that `npm run crash-states` explores. */
+/** A sample of the crash states that `npm run dev -- crash-states` explores. */
 for (const seed of sized({ gate: [1], release: [1, 3] })) {
   test(`no power cut loses an acknowledged vote, entry or snapshot, seed ${seed}`, async () => {
     const prng = new Prng(seed);

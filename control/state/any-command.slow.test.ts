@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
+import { askedCount } from "../../test/tiers/run-size.ts";
 import { type Command, decodeEnvelope, encodeEnvelope } from "./commands.ts";
 import { applyEntry, type EntryApplied } from "./committed-entry.ts";
 import {
@@ -13,8 +14,8 @@ import { anyCommand, exampleCommands, exampleVolume, variantsOf } from "./testin
 import { checkState } from "./testing/check-state.ts";
 import { exampleRepository, TestCluster } from "./testing/test-cluster.ts";
 
-/** The number of random command sequences to test. Set COMMAND_RUNS=100000 for more. */
-const runs = Number(process.env.COMMAND_RUNS ?? 100);
+/** The number of random command sequences to test. Set ENDISK_TEST_SIZE=100000 for more. */
+const runs = askedCount ?? 100;
 
 function begin(): ReplicatedMachine {
   const cluster = new TestCluster(3);

@@ -7,7 +7,7 @@ import { indexRot } from "./index-rot.ts";
 import { raftRot } from "./raft-rot.ts";
 import { rescueRot } from "./rescue-rot.ts";
 
-const help = `npm run bit-rot -- [--seed N] [--damages N] [--index N] [--raft N] [--rescue N]
+const help = `npm run dev -- bit-rot [--seed N] [--damages N] [--index N] [--raft N] [--rescue N]
 
 Damages log pages of one brick of a simulated cluster at a time, while it runs or between two boots,
 and checks that no wrong data is served and every copy is restored. Then damages real RocksDB files

@@ -9,7 +9,7 @@ import { indexRot, manifestRot } from "./index-rot.ts";
 import { raftRot } from "./raft-rot.ts";
 import { rescueRot } from "./rescue-rot.ts";
 
-/** A short run of `npm run bit-rot`. */
+/** A short run of `npm run dev -- bit-rot`. */
 test("damaged pages are repaired, and their data is never served", async () => {
   const report = await bitRot(3, 300);
   assert.ok(report.healedChunks > 20, `only ${report.healedChunks} chunks were healed`);

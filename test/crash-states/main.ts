@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 import { crashStates } from "./crash-states.ts";
 
-const help = `npm run crash-states -- [--seed N] [--states N]
+const help = `npm run dev -- crash-states [--seed N] [--states N]
 
 Opens every state that a power cut could leave of recorded runs of a brick's store and of Raft's
 files, and of each sequence of up to three store operations, and examines each: nothing acknowledged

@@ -10,7 +10,9 @@ import { serveSample } from "../../control/dashboard/testing/sample-server-io.ts
 import { waitFor } from "../harness/wait-io.ts";
 import { desk, launchBrowser, phone, type View, visit } from "./browser-io.ts";
 
-/** `npm run pictures`: takes the screenshots for the documentation, with a sample cluster. */
+/**
+ * `npm run dev -- pictures`: takes the screenshots for the documentation, with a sample cluster.
+ */
 
 interface Picture {
   readonly name: string;

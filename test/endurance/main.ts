@@ -15,7 +15,7 @@ import { tiersNamed } from "../tiers/tiers.ts";
 import { drawRun } from "./charts.ts";
 import { Endurance, type EndurancePlan } from "./endurance-io.ts";
 
-/** `npm run endurance`. docs/tested.md describes the run and its checks. */
+/** `npm run dev -- endurance`. docs/tested.md describes the run and its checks. */
 
 const given = new Command("endurance")
   .description("Run PostgreSQL on full bricks that keep failing, and check that nothing is lost")

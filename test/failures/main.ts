@@ -6,8 +6,8 @@ import { roundsRow, roundsTable } from "./rounds.ts";
 import { runScenario, stopRunning } from "./run-io.ts";
 
 /**
- * `npm run failures`: injects real failures into real brick processes under a verified load, and
- * checks the results against END's guarantees.
+ * `npm run dev -- failures`: injects real failures into real brick processes under a verified
+ * load, and checks the results against END's guarantees.
  */
 
 const countSchema = z

@@ -3,9 +3,10 @@ import { dirname, join } from "node:path";
 
 /**
  * A change can pass every other test and still break an existing cluster, because those tests
- * write and read with the same code. So `npm run golden` keeps what each release wrote, in a folder
- * named after its version. Every later build must work with all of these folders. The folder `next`
- * holds what has been added since the last release, and becomes the folder of the next one.
+ * write and read with the same code. So `npm run dev -- golden` keeps what each release wrote, in
+ * a folder named after its version. Every later build must work with all of these folders. The
+ * folder `next` holds what has been added since the last release, and becomes the folder of the
+ * next one.
  */
 
 export const goldenFolder = join(import.meta.dirname, "golden");

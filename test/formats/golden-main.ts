@@ -10,7 +10,9 @@ import { apiDescription, publicNames } from "./interfaces.ts";
 import { encodedExamples, jsonExamples } from "./message-examples.ts";
 import { writeNodeFiles } from "./node-files-io.ts";
 
-/** `npm run golden [-- PART...]` writes the golden folder of the next release, and no other. */
+/**
+ * `npm run dev -- golden [PART...]` writes the golden folder of the next release, and no other.
+ */
 
 const folder = join(goldenFolder, unreleased);
 const write = (name: string, content: string | Buffer) =>
@@ -43,7 +45,7 @@ const parts = {
 };
 
 const names = Object.keys(parts);
-const { args } = new Command("npm run golden --")
+const { args } = new Command("npm run dev -- golden")
   .addArgument(new Argument("[PART...]", "by default, all").choices(names))
   .parse();
 mkdirSync(folder, { recursive: true });

@@ -3,18 +3,18 @@ import { test } from "node:test";
 import { Coverage } from "./coverage.ts";
 import { runRound } from "./fuzz-io.ts";
 
-/** Regression rounds, which always run. `npm run fuzz` runs many more. */
+/** Regression rounds, which always run. `npm run dev -- fuzz` runs many more. */
 const rounds: readonly (readonly [seed: number, mutated: number])[] = [
   // This seed once made a rejected out-of-order command widen the command window without limit.
   [1, 4000],
 ];
-/** The longest allowed event-loop turn. `npm run fuzz` reports the measured values. */
+/** The longest allowed event-loop turn. `npm run dev -- fuzz` reports the measured values. */
 const turnMsMax = 1000;
 const newSeed = Number(process.env.SEED ?? 2);
 const total = new Coverage();
 
 for (const [seed, mutated] of [...rounds, [newSeed, 4000] as const]) {
-  test(`npm run fuzz -- --seed ${seed} --pdus ${mutated} --connections 0`, async () => {
+  test(`npm run dev -- fuzz --seed ${seed} --pdus ${mutated} --connections 0`, async () => {
     const report = await runRound(seed, mutated);
     const { violation, coverage } = report;
     assert(violation === null, `${violation?.message}\n${violation?.transcript}`);

@@ -7,7 +7,7 @@ import { summaryLines } from "./summary.ts";
 /** Mutated PDUs per round: enough for full coverage, few enough to reproduce in seconds. */
 const roundPdus = 20_000;
 
-const help = `npm run fuzz -- [--seed N] [--pdus N] [--connections N]
+const help = `npm run dev -- fuzz [--seed N] [--pdus N] [--connections N]
 
 Fuzzes the iSCSI target in this process with mutated PDUs, in rounds of ${roundPdus} with the
 seeds N, N+1, and so on; then with mutated streams, half-open connections and resets over loopback,
@@ -77,7 +77,7 @@ for (; total.mutated < pdus; rounds += 1) {
     const { message, transcript } = report.violation;
     process.stdout.write(`VIOLATED: ${message}\n${transcript}\n`);
     process.stdout.write(
-      `again: npm run fuzz -- --seed ${report.seed} --pdus ${goal} --connections 0\n`,
+      `again: npm run dev -- fuzz --seed ${report.seed} --pdus ${goal} --connections 0\n`,
     );
     process.exit(1);
   }

@@ -3,7 +3,9 @@ import { test } from "node:test";
 import { fuzzPortal } from "../fuzz/portal-fuzz-io.ts";
 import { sized } from "../tiers/run-size.ts";
 
-/** A short `npm run fuzz -- --connections`: mutated streams, half-open connections and resets. */
+/**
+ * A short `npm run dev -- fuzz --connections`: mutated streams, half-open connections and resets.
+ */
 
 const connections = 800;
 for (const seed of [...sized({ gate: [], release: [1] }), Number(process.env.SEED ?? 2)]) {

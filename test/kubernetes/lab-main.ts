@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 import { Cluster } from "./cluster-io.ts";
 
-/** `npm run kubernetes:lab [-- --workers N] [--no-chart]` keeps the tests' cluster running. */
+/** `npm run dev -- kubernetes-lab [--workers N] [--no-chart]` keeps the tests' cluster running. */
 
 const { values } = parseArgs({
   allowNegative: true,

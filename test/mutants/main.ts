@@ -11,7 +11,7 @@ import { mutants } from "./mutants.ts";
 import { type Part, partOf, readPart } from "./parts.ts";
 import { sourcesHash } from "./sources-hash.ts";
 
-/** `npm run mutants`: builds each mutant and reports whether the tests catch it. */
+/** `npm run dev -- mutants`: builds each mutant and reports whether the tests catch it. */
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const folders = ["brick", "control", "docs", "iscsi", "test", "tools"];
@@ -24,7 +24,7 @@ const invalidCode =
 
 type Size = "gate" | "release";
 
-await new Command("mutants")
+await new Command("npm run dev -- mutants")
   .description("Make END wrong in many ways, one at a time, and see that the suite notices")
   .option("--only <REGEX>", "mutants whose name matches", ".")
   .option("--part <N/OF>", "those of every OFth test file: 1/4 to 4/4 are all", readPart)
@@ -138,7 +138,7 @@ function runTests(
   const which = scenarios.map((name) => `--test-name-pattern=^${literally(name)}$`);
   const run = spawnSync(nodeFor(caughtBy[0]!), [preload, ...runner, ...which, ...caughtBy], {
     cwd: folder,
-    env: { ...process.env, ENDISK_TEST_SIZE: size, PROPERTY_SEED: undefined },
+    env: { ...process.env, ENDISK_TEST_SIZE: size, SEED: undefined },
     timeout: limitMs,
     killSignal: "SIGKILL",
     encoding: "utf8",

@@ -77,9 +77,9 @@ const gatewayTests = [
 const gcRace = ["test/sim/upkeep/gc-race-main.ts", "--operations", "300000"];
 
 /**
- * Deliberate bugs, each of which breaks a rule that protects data. The tests must catch every one:
- * a rule that can be broken unnoticed is not tested. `npm run mutants` applies them one at a time,
- * in a copy of the source.
+ * Deliberate bugs, each of which breaks a rule that protects data or access. The tests must catch
+ * every one: a rule that can be broken unnoticed is not tested. `npm run dev -- mutants` applies
+ * them one at a time, in a copy of the source.
  */
 export const mutants: readonly Mutant[] = [
   ...ruleMutants,

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { MiB } from "../../brick/sizes.ts";
 import { showFilm, startCluster, storeFilm, type Trial } from "../bench/film/trial.ts";
 
-/** The video streaming demo of `npm run film`, played at eight times its speed. */
+/** The video streaming demo of `npm run dev -- film`, played at eight times its speed. */
 const film = { filmBytes: 30 * MiB, bytesPerSecond: 4 * MiB, bufferMs: 2_000 };
 
 // test/sim/bricks/pauses.test.ts asserts that no read takes long enough for a stall.

@@ -5,12 +5,13 @@ import { flattenFromCount } from "../../brick/cluster/flattening.ts";
 import { grainBytes } from "../../brick/sizes.ts";
 import { Initiator, transferCdb } from "../harness/load/initiator-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
+import { askedCount } from "../tiers/run-size.ts";
 
 /** Restores a volume from its snapshot again and again, and deletes the older one each time. */
 
 const grainCount = 12;
-/** Enough for a flattening. `CLONES=70` passes the limit of a chain that is never flattened. */
-const cloneCount = Number(process.env.CLONES ?? flattenFromCount);
+/** Enough for a flattening. `ENDISK_TEST_SIZE=70` passes the limit of an unflattened chain. */
+const cloneCount = askedCount ?? flattenFromCount;
 const bricks = [1, 2];
 const cluster = new RealCluster({ bricks: bricks.length, volumes: ["night-0:64MiB"] });
 after(() => cluster.dispose());

@@ -6,8 +6,8 @@ import type { Promised } from "../failures/rounds.ts";
 import { runScenario } from "../failures/run-io.ts";
 
 /**
- * Runs a few rounds of some scenarios of `npm run failures`. I/O pauses are not limited here,
- * because their length depends on the machine.
+ * Runs a few rounds of some scenarios of `npm run dev -- failures`. I/O pauses are not limited
+ * here, because their length depends on the machine.
  */
 
 const rounds: Readonly<Record<string, number>> = {

@@ -11,4 +11,5 @@ if (isMainThread) await import("../harness/own-state-io.ts");
 // Property tests try the same cases in every run, so that no change is judged by luck. Only `npm
 // run test:release` draws a new seed. The import is dynamic so that it uses the cache.
 const { configureGlobal } = await import("fast-check");
-configureGlobal({ seed: Number(process.env.PROPERTY_SEED ?? 1) });
+const drawnSeed = new URL(import.meta.url).searchParams.get("seed");
+configureGlobal({ seed: Number(process.env.SEED ?? drawnSeed ?? 1) });

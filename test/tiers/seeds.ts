@@ -24,7 +24,7 @@ const shortRun = { dials: "all", short: true } as const;
 /** The seeds of `npm test`. */
 export const quickSeeds: readonly SimRun[] = [{ ...shortRun, seed: 70_029, bricks: 3 }];
 
-/** The seeds of `npm run test:sim`. */
+/** The seeds of `npm run dev -- sim`. */
 export const furtherSeeds: readonly SimRun[] = [
   { ...shortRun, dials: "none", seed: 1, bricks: 3, also: ["blackout"] },
   { ...shortRun, dials: "none", seed: 104, bricks: 3, also: ["links"] },

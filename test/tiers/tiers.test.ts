@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { codeFiles } from "../testing/source-files.ts";
 import { type Job, tierJobs } from "./jobs.ts";
 import { filesOf, root, tiers } from "./tiers.ts";
+import { tools } from "./tools.ts";
 
 const read = (path: string) => readFileSync(join(root, path), "utf8");
 const filesRunBy = (jobs: readonly Job[]) =>
@@ -28,6 +30,18 @@ test("a folder selects its own test files and no other job", () => {
   const jobs = tierJobs(tiers[0]!, ["brick/log", "brick/cod"]);
   assert.deepEqual(filesRunBy(jobs).sort(), filesOf(["brick/log/**/!(*.slow|*.real).test.ts"]));
   assert.ok(jobs.every(({ hasTests }) => hasTests));
+});
+
+test("every tool's files exist, and a wrong name lists all tiers and tools", () => {
+  const words = Object.values(tools).flatMap(({ command }) => command);
+  const missing = words.filter((word) => word.includes("/") && !existsSync(join(root, word)));
+  assert.deepEqual(missing, []);
+  const main = join(root, "test/tiers/main.ts");
+  const { status, stderr } = spawnSync(process.execPath, [main, "nope"], { encoding: "utf8" });
+  assert.equal(status, 2);
+  for (const name of [...tiers.map(({ name }) => name), ...Object.keys(tools)]) {
+    assert.ok(stderr.includes(`\n  ${name} `), name);
+  }
 });
 
 test(".ci/run has the commands that the README gives for all tests", () => {

@@ -15,6 +15,7 @@ import { furtherSeeds, quickSeeds, releaseSeeds, type SimRun } from "./seeds.ts"
 
 export interface Tier {
   readonly name: string;
+  readonly summary: string;
   /**
    * Glob patterns of the test files that share processes, so that each module is loaded once. They
    * must not change global state. A file that `parallel` matches as well gets its own process.
@@ -91,20 +92,23 @@ const objectStores = { seaweedfs: "4.18", garage: "2.2.0", "minio-server": "2025
 const gateTiers: readonly Tier[] = [
   {
     name: "quick",
+    summary: "types, lint, unit tests, a few scenarios, and three real bricks",
     shared: [`${product}/${quickName}`, `test/${quickName}`],
     byFolder: quickScenarios,
     parallel: [...ownProcess, ...longUnitTests, `${testTools}/${quickName}`],
     serial: ["test/smoke/*.test.ts"],
     seeds: quickSeeds,
-    scripts: ["lint:unused"],
+    scripts: ["dev -- lint-unused"],
   },
   {
     name: "slow",
+    summary: "*.slow.test.ts, and the lint for promises",
     parallel: [`${product}/*.slow.test.ts`, `${testTools}/*.slow.test.ts`],
-    scripts: ["lint:promises"],
+    scripts: ["dev -- lint-promises"],
   },
   {
     name: "sim",
+    summary: "scenarios and a few random runs in the simulator",
     // Loading and compiling a brick's code takes five seconds in each process.
     byFolder: [`test/sim/**/${gateName}`],
     parallel: ["test/sim/api/{any-command-line,listings}.test.ts"],
@@ -114,6 +118,7 @@ const gateTiers: readonly Tier[] = [
   },
   {
     name: "real",
+    summary: "real bricks with libiscsi, QEMU, CSI and Proxmox, and *.real.test.ts",
     serial: [
       `{${product},${testTools}}/*.real.test.ts`,
       `test/{csi,iscsi,proxmox,real}/${gateName}`,
@@ -136,6 +141,7 @@ const gateTiers: readonly Tier[] = [
   },
   {
     name: "kernel",
+    summary: "Linux's own initiator, in a virtual machine",
     serial: [`test/kernel/${gateName}`],
     packages: {
       "qemu-system-x86": "/usr/bin/qemu-system-x86_64",
@@ -153,6 +159,7 @@ const gateTiers: readonly Tier[] = [
   },
   {
     name: "dashboard",
+    summary: "the dashboard in Chromium",
     serial: [`test/dashboard/${gateName}`],
     packages: { chromium: "/usr/bin/chromium" },
   },
@@ -165,6 +172,7 @@ export const tiers: readonly Tier[] = [
   ...gateTiers,
   {
     name: "long",
+    summary: "*.long.test.ts, and more random runs",
     parallel: [`{${product},${testTools},test/sim/**}/*.long.test.ts`],
     serial: [`test/${realFolders}/*.long.test.ts`],
     seeds: releaseSeeds,
@@ -174,20 +182,22 @@ export const tiers: readonly Tier[] = [
   },
   {
     name: "search",
+    summary: "new seeds of the simulator, the fuzzer, and all mutants",
     scripts: [
       "sim -- --soak --minutes 20",
       "sim -- --together --runs 25",
       "sim -- --together --runs 25 --small-batches",
-      "fuzz",
-      "mutants -- --part 1/2",
-      "mutants -- --part 2/2",
+      "dev -- fuzz",
+      "dev -- mutants --part 1/2",
+      "dev -- mutants --part 2/2",
     ],
     isOnRequest: true,
     packages: gatePackages,
   },
   {
     name: "endurance",
-    scripts: ["endurance"],
+    summary: "PostgreSQL for 90 minutes on failing bricks",
+    scripts: ["dev -- endurance"],
     isOnRequest: true,
     needsRoot: true,
     packages: {
@@ -200,6 +210,7 @@ export const tiers: readonly Tier[] = [
   },
   {
     name: "operators",
+    summary: "the installed package, with real systemd",
     minutesMax: 60,
     serial: ["test/operators/*.test.ts"],
     isOnRequest: true,
@@ -227,6 +238,7 @@ export const tiers: readonly Tier[] = [
   },
   {
     name: "kubernetes",
+    summary: "the image, the chart and the CSI driver on Kubernetes",
     minutesMax: 90,
     serial: ["test/kubernetes/*.test.ts"],
     isOnRequest: true,

@@ -22,7 +22,7 @@ export const maintainer = owner.maintainer ?? "The END maintainers <maintainers@
 /**
  * Hosts and claims find their disks by these names, so they can never change once somebody uses a
  * release. None of them is registered. This is only a list, which owner.test.ts keeps true: to
- * change a name before then, replace it in all files, and run `npm run golden`.
+ * change a name before then, replace it in all files, and run `npm run dev -- golden`.
  */
 export const permanentNames = {
   /** It should lie in a domain of the owner's. The chart's labels use the same domain. */

@@ -1,9 +1,10 @@
 import { test } from "node:test";
 import * as fc from "fast-check";
+import { askedCount } from "../../../test/tiers/run-size.ts";
 import { SnapshotHistory, type Step, stepKinds } from "../testing/snapshot-history.ts";
 
-/** The number of random command sequences to test. Set COMMAND_RUNS=100000 for more. */
-const runs = Number(process.env.COMMAND_RUNS ?? 200);
+/** The number of random command sequences to test. Set ENDISK_TEST_SIZE=100000 for more. */
+const runs = askedCount ?? 200;
 
 const step: fc.Arbitrary<Step> = fc.record({
   kind: fc.constantFrom(...stepKinds),

@@ -2,7 +2,10 @@ import { MiB } from "../../../brick/sizes.ts";
 import { table } from "../../../tools/endisk/command-line/table.ts";
 import { showFilm, startCluster, storeFilm, type Trial } from "./trial.ts";
 
-/** `npm run film`: streams a one-minute film three times, and kills two of five bricks in each. */
+/**
+ * `npm run dev -- film`: streams a one-minute film three times, and kills two of five bricks in
+ * each.
+ */
 
 const film = { filmBytes: 30 * MiB, bytesPerSecond: 4_000_000 / 8 };
 const trials: readonly (Trial & { about: string })[] = [

@@ -21,7 +21,9 @@ import {
 } from "./stripes.ts";
 import { makeTrace, paperTrace, type Trace } from "./trace.ts";
 
-/** `npm run peerstripe`: reproduces the PeerStripe paper's tables, and adds END's placement. */
+/**
+ * `npm run dev -- peerstripe`: reproduces the PeerStripe paper's tables, and adds END's placement.
+ */
 
 /** The paper's shares of nodes that are down at the same time, and that are lost one by one. */
 const awayShare = 50 / 500;

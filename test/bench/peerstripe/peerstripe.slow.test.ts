@@ -13,7 +13,7 @@ import {
 } from "./stripes.ts";
 import { makeTrace, paperTrace } from "./trace.ts";
 
-/** A tenth of the paper's nodes and files. `npm run peerstripe` uses all of them. */
+/** A tenth of the paper's nodes and files. `npm run dev -- peerstripe` uses all of them. */
 const share = 1 / 10;
 const trace = makeTrace(1, share);
 const sumOf = (sizes: readonly number[]) => sizes.reduce((sum, mb) => sum + mb, 0);

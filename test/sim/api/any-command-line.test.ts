@@ -9,16 +9,16 @@ import { failureOf } from "../../../tools/endisk/command-line/failure.ts";
 import { endiskCommands } from "../../../tools/endisk/command-tree.ts";
 import { brickOptions } from "../../../tools/endisk/commands/bricks/brick.ts";
 import { upPlan } from "../../../tools/endisk/commands/bricks/up-plan.ts";
-import { sized } from "../../tiers/run-size.ts";
+import { askedCount, sized } from "../../tiers/run-size.ts";
 import { oddText } from "../testing/odd-text.ts";
 
 /**
  * Checks that no command line ends in a stack trace, by mixing valid and malformed values. There is
- * no cluster, so a command fails after parsing its input. COMMAND_LINES=1000 tries that many for
- * each command, and SEED=N tries other values.
+ * no cluster, so a command fails after parsing its input. ENDISK_TEST_SIZE=1000 tries that many
+ * for each command, and SEED=N tries other values.
  */
 
-const linesEach = Number(process.env.COMMAND_LINES ?? sized({ gate: 4, release: 60 }));
+const linesEach = askedCount ?? sized({ gate: 4, release: 60 });
 const seed = Number(process.env.SEED ?? 1);
 
 /** Valid values for each placeholder in the help text. */

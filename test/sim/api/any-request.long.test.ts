@@ -12,6 +12,7 @@ import { runCommand } from "../../../iscsi/scsi/device-server.ts";
 import { addNexus, type LogicalUnit, makeLogicalUnit } from "../../../iscsi/scsi/logical-unit.ts";
 import { scsiStatus } from "../../../iscsi/scsi/sense.ts";
 import { someCommand } from "../../fuzz/cdb-source.ts";
+import { askedCount } from "../../tiers/run-size.ts";
 import { type SimCluster, volumeName } from "../sim-cluster.ts";
 import { withAnyValues } from "../testing/any-request.ts";
 import {
@@ -23,9 +24,9 @@ import {
 } from "../verbs/every-verb.ts";
 import { beginOperating, type Operator } from "../verbs/operator.ts";
 
-/** Regression seeds. REQUEST_SEEDS=1000 adds 1000 more seeds, and SEED=N runs only seed N. */
+/** Regression seeds. ENDISK_TEST_SIZE=1000 adds 1000 more seeds, and SEED=N runs only seed N. */
 const seeds = process.env.SEED ? [Number(process.env.SEED)] : [1, 2, 1_882_098_932, 686_374_247];
-const more = Number(process.env.REQUEST_SEEDS ?? 0);
+const more = askedCount ?? 0;
 const requests = 150;
 const answerMsMax = 60_000;
 

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import type { AdminReply } from "../../../control/api/api.ts";
 import type { Api } from "../../../control/api/client/api-call.ts";
-import { sized } from "../../tiers/run-size.ts";
+import { askedCount, sized } from "../../tiers/run-size.ts";
 import { apiAt } from "../testing/sim-api.ts";
 import { MirrorScene, name, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
@@ -11,9 +11,9 @@ import type { SimSite } from "./testing/two-sites.ts";
 /**
  * Cuts the power of either site before a step of an operator's command: a change on its disk, or a
  * message to the other site. Afterwards the command must be whole or absent at both sites, its
- * reply must be true, and asking again must complete it. `CUTS=1000` tries every step.
+ * reply must be true, and asking again must complete it. `ENDISK_TEST_SIZE=1000` tries every step.
  */
-const cutsMax = Number(process.env.CUTS ?? sized({ gate: 1, release: 4 }));
+const cutsMax = askedCount ?? sized({ gate: 1, release: 4 });
 const outagesMs = [150, 5000];
 /** Longer than the silence limit and the longest pause between two tries. */
 const settleMs = 11_000;

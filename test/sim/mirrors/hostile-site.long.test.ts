@@ -14,15 +14,16 @@ import {
   type Follow,
   type Greeting,
 } from "../../../control/mirror/greeting.ts";
+import { askedCount } from "../../tiers/run-size.ts";
 import type { SimSiteConnection, SiteMessage } from "../platform/sim-site-network.ts";
 import { MirrorScene, small } from "./testing/mirror-scene.ts";
 import type { SimSite } from "./testing/two-sites.ts";
 
 /**
  * The other site knows the pairing's secret, and may still send anything. A brick that crashes
- * fails the simulation. `ROUNDS=20` tries further lies.
+ * fails the simulation. `ENDISK_TEST_SIZE=20` tries further lies.
  */
-const rounds = Number(process.env.ROUNDS ?? 1);
+const rounds = askedCount ?? 1;
 const timeoutSeconds = 2;
 /** A session has about this many messages in each direction until its resync is over. */
 const stepCount = 6;

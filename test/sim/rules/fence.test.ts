@@ -4,7 +4,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, MiB } from "../../../brick/sizes.ts";
 import { blockCommand } from "../../../iscsi/testing/initiator.ts";
 import { messageType } from "../../formats/message-table.ts";
-import { sized } from "../../tiers/run-size.ts";
+import { askedCount, sized } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 import {
   allow,
@@ -257,7 +257,7 @@ async function fenceUnderFault(seed: number, fault: string, victimIs: string, is
   for (const grain of grains) assert.equal(await cluster.disk.readText(victim, grain), seen[grain]);
 }
 
-const rounds = Array.from({ length: Number(process.env.FENCE_SEEDS ?? 1) }, (_, at) => at + 1);
+const rounds = Array.from({ length: askedCount ?? 1 }, (_, at) => at + 1);
 
 test("nothing lands after a deny while a portal or gateway is frozen, cut off or slow", async () => {
   for (const round of rounds) {

@@ -13,8 +13,8 @@ import { measureRepair } from "./repair-run.ts";
 import { linearityOf, measureScaling, type ScalingResult, scalingJobs } from "./scaling-run.ts";
 
 /**
- * `npm run scaling`: the total throughput of modelled bricks under a load proportional to their
- * number. Time is simulated, so the same options give the same figures.
+ * `npm run dev -- scaling`: the total throughput of modelled bricks under a load proportional to
+ * their number. Time is simulated, so the same options give the same figures.
  */
 
 await new Command("scaling")

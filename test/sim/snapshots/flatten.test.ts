@@ -11,16 +11,15 @@ import { Gc } from "../../../brick/upkeep/gc/gc.ts";
 import { UnreadRecords } from "../../../brick/upkeep/gc/unread-records.ts";
 import { projectBytes } from "../../../control/node/project-space.ts";
 import { originsMax } from "../../../control/state/snapshots/clone-commands.ts";
-import { sized } from "../../tiers/run-size.ts";
+import { askedCount, sized } from "../../tiers/run-size.ts";
 import { pause } from "../engine/scene.ts";
 import { seedDefault } from "../engine/sim-bricks.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { CloneChain, type Taken } from "../testing/clone-chain.ts";
 import { apiAt } from "../testing/sim-api.ts";
 
-/** A longer run: `SEEDS=2,3,5 CLONES=200`. A seed also chooses encryption, and a code or a pin. */
-const seeds = (process.env.SEEDS ?? `${seedDefault}`).split(",").map(Number);
-const cloneCount = Number(process.env.CLONES ?? sized({ gate: 30, release: 50 }));
+/** `ENDISK_TEST_SIZE=200` makes more clones. The seed chooses encryption, and a code or a pin. */
+const cloneCount = askedCount ?? sized({ gate: 30, release: 50 });
 const gcEveryMs = 500;
 
 function recordsOf({ cluster }: CloneChain) {
@@ -153,7 +152,7 @@ async function runChain(seed: number): Promise<void> {
 }
 
 test("clones of clones keep their data through crashes, and free their ancestors", async (t) => {
-  for (const seed of seeds) await t.test(`seed ${seed}`, () => runChain(seed));
+  await t.test(`seed ${seedDefault}`, () => runChain(seedDefault));
 });
 
 test("a chain that outruns flattening waits at the limit, and then goes on", async (t) => {

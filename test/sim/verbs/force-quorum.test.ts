@@ -3,15 +3,15 @@ import { test } from "node:test";
 import { type BrickNumber, grainBytes } from "../../../brick/sizes.ts";
 import { ExpelledError } from "../../../control/membership/expulsion.ts";
 import { messageType } from "../../formats/message-table.ts";
-import { sized } from "../../tiers/run-size.ts";
+import { askedCount, sized } from "../../tiers/run-size.ts";
 import { KnownDisk } from "../engine/known-disk.ts";
 import { copyDisk, isKnownToBeOld } from "../engine/older-copies.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { eventTexts, problemsAt, untilProblems } from "../testing/status.ts";
 import { forceWithCrash, outages } from "./force-quorum-scene.ts";
 
-/** `FORCE_EVERY_STEP=1` cuts the power before every step, not only before a few. */
-const isThorough = process.env.FORCE_EVERY_STEP === "1";
+/** A number in ENDISK_TEST_SIZE cuts the power before every step, not only before a few. */
+const isThorough = askedCount !== undefined;
 
 for (const outage of outages) {
   test(`force-quorum with ${outage.name} bricks left survives a power cut`, async () => {

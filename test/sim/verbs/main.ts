@@ -2,7 +2,7 @@ import { parseArgs } from "node:util";
 import { countSteps, crashAt, crashesOf } from "./verb-crash.ts";
 import { verbNames } from "./verbs.ts";
 
-const help = `npm run crash:verbs -- [--seed N] [--stride N] [--first N] [--verb NAME]
+const help = `npm run dev -- crash-verbs [--seed N] [--stride N] [--first N] [--verb NAME]
 
 Cuts the power before the steps of every operator command in the simulator, one cut in each run. The
 power fails at the Raft leader, the brick that serves the volume, the brick that the operator talks

@@ -1,16 +1,18 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../brick/platform/prng.ts";
+import { askedCount } from "../../tiers/run-size.ts";
 import { oddText } from "../testing/odd-text.ts";
 import { exampleSites, examplesOf, independentRoutes } from "./every-verb.ts";
 import { beginOperating } from "./operator.ts";
 
 /**
  * Every route gets a valid request in which one value is replaced by an odd one. A refusal must be
- * in the caller's terms: no exception, and no internal name. ODD_REQUESTS sets the tries per route.
+ * in the caller's terms: no exception, and no internal name.
+ * ENDISK_TEST_SIZE sets the tries per route.
  */
 
-const requestsEach = Number(process.env.ODD_REQUESTS ?? 6);
+const requestsEach = askedCount ?? 6;
 const seed = Number(process.env.SEED ?? 1);
 const numbers = [0, -1, 1, 60, 0.5, 65_536, 2 ** 31, 2 ** 53 - 1, 1e300];
 /** Matches internal command names such as "beginSnapshot: ", repeated phrases and raw values. */

@@ -5,7 +5,9 @@ import { seedDefault } from "../engine/sim-bricks.ts";
 import { type Crash, countSteps, crashAt, crashesOf, type Role } from "./verb-crash.ts";
 import { verbNames } from "./verbs.ts";
 
-/** A sample of `npm run crash:verbs`: a few power cuts per command, more for risky commands. */
+/**
+ * A sample of `npm run dev -- crash-verbs`: a few power cuts per command, more for risky commands.
+ */
 
 const seed = seedDefault;
 /** The gate tries only every so many of the commands and of the chosen power cuts. */
