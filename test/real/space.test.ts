@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { recordHeaderBytes } from "../../brick/log/batch-format.ts";
 import { grainBytes, MiB } from "../../brick/sizes.ts";
 import { commandUntilReady, connectToVolume } from "../bench/start-up/write-grains-io.ts";
 import { transferCdb } from "../harness/load/initiator-io.ts";
@@ -40,8 +41,13 @@ test("the commands of the guide to space print what it shows", async (t) => {
     return outputs;
   };
   const shown = /^ {4}volume {2}own data.*?headers.*?\n/ms.exec(guide)![0].replace(/^ {4}/gm, "");
-  const isCounted = async () => (await cluster.callApi("GET /v1/space")).count === "current";
-  await cluster.waitFor("a count", isCounted);
+  // Garbage has headers too, and on a busy machine a write may leave a copy that nothing lists.
+  await cluster.hurryGarbageCollection();
+  await cluster.waitFor("a count without garbage", async () => {
+    const space = await cluster.callApi("GET /v1/space");
+    const headersBytes = ((2 * 4 * MiB) / grainBytes) * recordHeaderBytes;
+    return space.count === "current" && space.cluster!.parts.overheadBytes === headersBytes;
+  });
   assert.deepEqual(await run("What holds the space"), [shown]);
   const [list, range] = await run("Delete several snapshots");
   assert.match(list!, /mon, tue\n.*this frees 2MiB on the bricks/);
