@@ -340,6 +340,7 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     ["volume list --deleted", "GET /v1/deleted-volumes"],
     ["volume show db", "GET /v1/volumes/{name}", "/v1/volumes/db"],
     ["volume codes", "GET /v1/codes"],
+    ["space", "GET /v1/space"],
     ["snapshot list", "GET /v1/snapshots"],
     ["snapshot list --schedules", "GET /v1/schedules"],
     ["snapshot list --journals", "GET /v1/journals"],
@@ -401,10 +402,11 @@ test("with --json, every list and show command prints exactly the HTTP API's rep
     .map(([name]) => name);
   // These need two sites, so mirror-commands.test.ts compares them.
   const withSites = ["GET /v1/sites", "GET /v1/mirrors", "GET /v1/mirrors/{name}"];
-  // Commands ask for the date to resolve --at, and none prints it.
+  // Commands ask these to resolve --at or to read a mount, and none prints their replies.
+  const unprinted = ["GET /v1/date", "GET /v1/backups/find", "GET /v1/mounts/{id}/data"];
   // top.test.ts checks `top`, whose reply is never the same twice.
   listings.push(["top", "GET /v1/top"]);
-  const compared = [...listings.map(([, route]) => route), ...withSites, "GET /v1/date"];
+  const compared = [...listings.map(([, route]) => route), ...withSites, ...unprinted];
   assert.deepEqual(compared.sort(), withCommand.sort());
 });
 
