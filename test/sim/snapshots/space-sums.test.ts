@@ -233,10 +233,10 @@ test("a project sees only its own volumes, and a shard without a count is not hi
   const seen = await cluster.operatorOf("red").api("GET /v1/space");
   assert.deepEqual([seen.cluster, seen.volumes.map(({ name }) => name)], [undefined, ["own"]]);
   await cluster.snapshot("kept");
-  const asked = cluster.raftLeader;
-  cluster.lose(
-    cluster.state.shards.find((it) => it.primary !== asked)!.primary,
-    brickSpaceMessage.type,
-  );
+  // Primaries follow the volume's gateway, and a shard that moves meanwhile is counted again.
+  await cluster.run(10_000);
+  const silent = cluster.state.shards[0]!.primary;
+  const asked = cluster.bricks.find((brick) => brick !== silent)!;
+  cluster.lose(silent, brickSpaceMessage.type);
   assert.equal((await cluster.at(asked).api("GET /v1/space")).count, "incomplete");
 });
