@@ -225,3 +225,21 @@ test("the guide's restores find a backup by its volume's name", async () => {
   await run(endiskPath, ...offline.map((word) => (word.includes(".") ? at(word) : word)));
   await run("cmp", at("disk0.img"), at("guest.img"));
 });
+
+test("`unmount` and the guard reach the cluster by a token file, so that no clone stays", async () => {
+  await cluster.endisk("project", "create", "shop");
+  await cluster.endisk("volume", "import", "small", at("ext4.img"), "--project", "shop");
+  await cluster.endisk("snapshot", "create", "own", "--volume", "small");
+  const scope = ["--role", "operator", "--project", "shop"];
+  await cluster.endisk("api-token", "add", "shop", ...scope, "--out", at("shop"));
+  const env = { ...process.env, ENDISK_API_TOKEN_FILE: at("shop") };
+  for (const isKilled of [false, true]) {
+    const { process: child, ended } = await mount(["mount", "small", at("old")], env);
+    assert.deepEqual(fs.readdirSync(at("old")).sort(), ["lost+found", "newest"]);
+    if (isKilled) child.kill("SIGKILL");
+    else
+      assert.match((await runEndisk(["unmount", at("old")], { env })).output, /^\S+ is unmounted/);
+    assert.equal((await ended).code, isKilled ? null : 0);
+    await untilClean();
+  }
+});

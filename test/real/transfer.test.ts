@@ -135,6 +135,24 @@ test("an OVA becomes a volume for each disk, or none at all", async () => {
   assert.equal(second.sizeBytes, MiB);
 });
 
+test("the guide's commands come from VMware, and go to vSphere and Azure", async () => {
+  const guide = fs.readFileSync(new URL("../../docs/guides/import-export.md", import.meta.url));
+  const [ova, ...exports] = String(guide).match(/(?<=^endisk ).*?(?:\.ova|--format \S+)/gm)!;
+  const runLine = (line: string) =>
+    cluster.endisk(
+      ...line
+        .split(" ")
+        .map((word) => (word.includes(".") ? at(word) : word.replace(/^(vm|web)$/, "guide"))),
+    );
+  await writeOva(at("vm.ova"), ovaMembers({ "a.img": fs.readFileSync(at("source.raw")) }));
+  await runLine(ova!);
+  assert.equal(exports.length, 2);
+  for (const line of exports) await runLine(line);
+  assert.match(await run("qemu-img", "info", at("web.vmdk")), /streamOptimized/);
+  await run("qemu-img", "compare", at("source.raw"), at("web.vmdk"));
+  await run("qemu-img", "compare", "-f", "raw", "-F", "vpc", at("source.raw"), at("web.vhd"));
+});
+
 test("data between holes of many GiB go in and out at their places", async () => {
   const places = ["-P 1 20G 64k", "-P 2 50G 4k", "-P 3 51G 1M"];
   await run("qemu-img", "create", "-f", "qcow2", at("thin.qcow2"), "100G");

@@ -134,7 +134,11 @@ export async function madeBefore(
   const has = { ...volume, ...volume.limits };
   const differences = (Object.keys(expected) as (keyof typeof expected)[])
     .filter((field) => has[field] !== expected[field])
-    .map((field) => `${field} is ${has[field] ?? "none"}, not ${expected[field] ?? "none"}`);
+    .map((field) =>
+      field === "sizeBytes"
+        ? `its size is ${exactSizeText(has[field])}, not ${exactSizeText(expected[field]!)}`
+        : `${field} is ${has[field] ?? "none"}, not ${expected[field] ?? "none"}`,
+    );
   for (const [key, value] of Object.entries(labels)) {
     if (volume.labels?.[key] !== value) differences.push(`its label ${key} differs`);
   }
@@ -143,7 +147,7 @@ export async function madeBefore(
 }
 
 export function uuidTaken({ name, uuid }: Volume, difference: string): Refusal {
-  const message = `cannot create volume ${name}: it exists with uuid ${uuid}, but ${difference}; choose another name and uuid`;
+  const message = `cannot create volume ${name}: it exists with uuid ${uuid}, but ${difference}; change it, or create another volume`;
   return new Refusal("exists", message);
 }
 

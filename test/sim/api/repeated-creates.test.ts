@@ -64,7 +64,7 @@ test("a repeated create succeeds only if it asks for the same volume", async () 
     cluster.refusal("POST /v1/volumes", { name, sizeBytes, copies, encrypt, uuid });
   assert.match(
     await other("a", 2 * sizeBytes, 2, false, id(1)),
-    /^exists: .*sizeBytes is 16777216, not 33554432/,
+    /^exists: .*its size is 16MiB, not 32MiB/,
   );
   assert.match(await other("a", sizeBytes, 3, false, id(1)), /^exists: .*copies is 2, not 3/);
   assert.match(

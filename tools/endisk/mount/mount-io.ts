@@ -53,6 +53,8 @@ export async function runMount(
     const daemons = { signal: daemonsEnd.signal, onEnd: fail };
     const parts = await openDisk({ folder, signal, daemons }, disk, isRaw);
     signal.throwIfAborted();
+    // Somebody has unmounted it while it was being opened.
+    if (mountIdAt(folder) !== id) return;
     deps.onReady(mount, parts);
     const layerCount = () => mountTable().filter(({ point }) => point === folder).length;
     const readyCount = layerCount();

@@ -52,7 +52,11 @@ async function mountVolume(given: string, dir: string, options: MountOptions): P
   const path = folderNamed(dir);
   const { runMount } = await import("../../mount/mount-io.ts");
   const stop = new AbortController();
-  const interrupt = () => (stop.signal.aborted ? process.exit(exitCode.failed) : stop.abort());
+  const interrupt = () => {
+    if (stop.signal.aborted) process.exit(exitCode.failed);
+    sayNote("ending the mount; a second Ctrl-C leaves the cleaning up to the background");
+    stop.abort();
+  };
   const hangUp = () => ignoresHangup() || stop.abort();
   const handlers = Object.entries({ SIGINT: interrupt, SIGTERM: interrupt, SIGHUP: hangUp });
   for (const [signal, handler] of handlers) process.on(signal, handler);
