@@ -127,7 +127,10 @@ test("a flood of callers evicts only itself, not a site that is in its handshake
     rawTo(direct, `127.0.9.${1 + (at % 200)}`),
   );
   await connecting;
-  assert.ok(flood.filter(({ destroyed }) => !destroyed).length <= strangersMax);
+  const openCount = () => flood.filter(({ destroyed }) => !destroyed).length;
+  await until(() => openCount() <= strangersMax);
+  // The deadline of the handshake would have closed them all.
+  assert.ok(openCount() > 0);
 });
 
 test("a site has a bounded number of connections", async (context) => {
