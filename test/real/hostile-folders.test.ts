@@ -85,6 +85,7 @@ const writers = {
   up: "up --data",
   brick: "brick --data",
   open: "backup-server open a --size 1GiB --listen 127.0.0.1:1 --data",
+  mount: "mount disk0",
   add: "proxmox add fast --config-dir",
   agent: `proxmox agent --socket ${root}/agent.sock --state`,
 };
@@ -108,7 +109,8 @@ test("every command that takes a folder is examined", () => {
     .map((it) => it.name())
     .filter((name) => !(name in writers || name in readers));
   // The kubelet makes the CSI driver's folders. tools/endisk/setup/changes.test.ts has setup.
-  assert.deepEqual(left.sort(), ["controller", "node", "setup"]);
+  // `unmount` takes only what the kernel lists as a mount of END.
+  assert.deepEqual(left.sort(), ["controller", "node", "setup", "unmount"]);
 });
 
 test("root writes nothing into a folder of another user", async () => {

@@ -10,6 +10,7 @@ import { withExamples } from "../../command-line/help.ts";
 import { parseOption, parseOptional, UsageError } from "../../command-line/options.ts";
 import { ignoresHangup, sayNote } from "../../command-line/output-io.ts";
 import { table } from "../../command-line/table.ts";
+import { requireOwnFolder } from "../../data-folder/folder-owner-io.ts";
 import type { Mount, MountDeps } from "../../mount/mount-io.ts";
 import type { Part } from "../../mount/open-disk-io.ts";
 import { type AdminOptions, ask, print, withClusterOptions } from "../admin.ts";
@@ -42,6 +43,8 @@ export function addUnmount(endisk: Command): void {
 
 async function mountVolume(given: string, dir: string, options: MountOptions): Promise<void> {
   const volume = parseOption("VOLUME", given, volumeName);
+  const path = folderNamed(dir);
+  requireOwnFolder(dir);
   const fields = {
     volume,
     ...pastIn(options),
@@ -49,7 +52,6 @@ async function mountVolume(given: string, dir: string, options: MountOptions): P
     repository: parseOptional("--from", options.from, repositoryName) ?? undefined,
     ...(await agoByCluster(options)),
   };
-  const path = folderNamed(dir);
   const { runMount } = await import("../../mount/mount-io.ts");
   const stop = new AbortController();
   const interrupt = () => {
