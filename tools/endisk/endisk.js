@@ -10,4 +10,7 @@ const [first = "", ...others] = process.argv.slice(2);
 const isSupervisor = first === "up" && !others.includes("--supervised");
 const isOverview = others.length === 0 && /^(?:--help|-h|help|--version|-V)$/.test(first);
 if (isOverview) (await import("./command-table.ts")).overview().parse();
-else await import(isSupervisor ? "./up/up-supervisor-io.ts" : "./program.ts");
+else {
+  (await import("./runtime/quick-imports.ts")).resolveImportsQuickly();
+  await import(isSupervisor ? "./up/up-supervisor-io.ts" : "./program.ts");
+}

@@ -21,5 +21,6 @@ for (const [command, ownFilesMax] of [
     const loaded = stdout.match(/^file:.*\.ts$/gm) ?? [];
     assert.ok(loaded.length > 0 && loaded.length <= ownFilesMax, loaded.join("\n"));
     if (command === "--help") assert.doesNotMatch(stdout, /node_modules\/zod/);
+    else assert.deepEqual(stdout.match(/(?<=\/locales\/).*/g), ["en.js"]);
   });
 }
