@@ -8,7 +8,7 @@ const getsockopt = cFunction(
 
 /** Linux's IPPROTO_TCP and TCP_INFO, and the start of a `struct tcp_info` (linux/tcp.h). */
 const [tcpLevel, tcpInfo] = [6, 11];
-const words = new Uint32Array(54);
+const words = new Uint32Array(56);
 const longs = new BigUint64Array(words.buffer);
 
 /** What the kernel has moved on a connection so far. */
@@ -17,7 +17,11 @@ export interface TcpCounts {
   readonly packetBytes: number;
   /** Packets with data, including those that were sent again. */
   readonly sentPackets: number;
-  readonly resentPackets: number;
+  /**
+   * Packets that were sent again, less those that the peer has reported as duplicates (RFC 2883).
+   * A process that reads late delays its acknowledgements: on loopback, a quarter were sent twice.
+   */
+  readonly lostPackets: number;
   readonly ackedBytes: number;
   readonly receivedBytes: number;
   /** Bytes that have left, and are not acknowledged. */
@@ -32,10 +36,11 @@ export function tcpCounts(socket: Socket | undefined): TcpCounts | null {
   if (size[0]! < words.byteLength) return null;
   const bytesAt = (offset: number) => Number(longs[offset / 8]);
   const [ackedBytes, sentBytes, resentBytes] = [bytesAt(120), bytesAt(200), bytesAt(208)];
+  const [resentPackets, duplicatePackets] = [words[100 / 4]!, words[216 / 4]!];
   return {
     packetBytes: words[16 / 4]!,
     sentPackets: words[156 / 4]!,
-    resentPackets: words[100 / 4]!,
+    lostPackets: Math.max(0, resentPackets - duplicatePackets),
     ackedBytes,
     receivedBytes: bytesAt(128),
     unackedBytes: Math.max(0, sentBytes - resentBytes - ackedBytes),

@@ -8,12 +8,12 @@ import { type BrickNumber, KiB, MiB } from "../../../brick/sizes.ts";
 import { probePort } from "../../../control/api/blocked-ports-io.ts";
 
 /**
- * Judges links by the kernel's counts of retransmissions. The peer's kernel acknowledges packets
+ * Judges links by the kernel's counts of lost packets. The peer's kernel acknowledges packets
  * while its process is starved, and TCP yields on a full link, so neither looks like a bad one.
  */
 
-/** A link loses too much if this share of its packets has to be sent again. */
-const resentShareMax = 0.1;
+/** A link is bad if it loses more than this share of its packets. */
+const lostShareMax = 0.1;
 /** A probe fails no sooner than this: TCP repairs the losses of one burst much faster. */
 const failsAfterMs = 1000;
 const checkEveryMs = 250;
@@ -40,9 +40,9 @@ export class RealPaths implements Paths {
       const [before, now] = [this.#counted.get(connection), tcpCounts(connection.socket)];
       if (now === null) return [];
       this.#counted.set(connection, now);
-      const resent = now.resentPackets - (before?.resentPackets ?? 0);
+      const lost = now.lostPackets - (before?.lostPackets ?? 0);
       const sent = now.sentPackets - (before?.sentPackets ?? 0);
-      return resent > sent * resentShareMax ? connection.peer : [];
+      return lost > sent * lostShareMax ? connection.peer : [];
     });
   }
 
@@ -99,7 +99,7 @@ export class RealPaths implements Paths {
   }
 }
 
-/** One retransmission proves nothing: a late acknowledgement causes it too. */
+/** One packet proves nothing: the peer may yet report it as a duplicate. */
 function losesPackets(counts: TcpCounts | null): boolean {
-  return counts !== null && counts.resentPackets > Math.max(1, counts.sentPackets * resentShareMax);
+  return counts !== null && counts.lostPackets > Math.max(1, counts.sentPackets * lostShareMax);
 }
