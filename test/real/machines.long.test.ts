@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { rmSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { readIdentity } from "../../tools/endisk/data-folder/brick-identity-io.ts";
@@ -22,6 +22,7 @@ const command = (brick: number) => [
 const cluster = new RealCluster({ bricks: 4, capacity: "512MiB", machines: { host, command } });
 after(() => cluster.dispose());
 
+const recoveryKeyFile = join(cluster.folder, "recovery.key");
 const identityOf = (brick: number) => readIdentity(cluster.brickFolder(brick))!;
 const read = (portal: number) => qemuIo(cluster.url(portal), "read -P 7 0 1M", "read -P 8 1G 1M");
 
@@ -33,15 +34,17 @@ async function stop(...bricks: number[]): Promise<void> {
 async function setUp(bricks: number[], optionsOf: (brick: number) => SetupOptions): Promise<void> {
   for (const brick of bricks) {
     const machine = { others: [], ownHost: async () => host(brick) };
-    const wishes = wishesOf(optionsOf(brick));
+    const { recoveryKeyFile: keyFile, ...options } = optionsOf(brick);
+    const wishes = wishesOf(options);
     await applyChange((await planChanges([cluster.brickFolder(brick)], wishes, machine))[0]!);
-    cluster.restartBrick(brick);
+    cluster.restartBrick(brick, keyFile ? ["--recovery-key-file", keyFile] : []);
   }
   for (const brick of bricks) await cluster.waitHealthy(brick);
 }
 
 test("a cluster that is shut down at once returns, with new racks and capacities", async () => {
   await cluster.startSeparately();
+  writeFileSync(recoveryKeyFile, await cluster.endisk("secret", "recovery-key"), { mode: 0o600 });
   await qemuIo(cluster.url(1), "write -P 7 0 1M", "write -P 8 1G 1M");
   await stop(...all);
   await setUp(all, (brick) => ({ domain: `r${places[brick - 1]}`, capacity: "1GiB" }));
@@ -67,7 +70,7 @@ test("machines with new systems, names and addresses find each other", async () 
   rmSync(join(cluster.folder, "state"), { recursive: true });
   [network, namePrefix] = [1, "new"];
   const peer = all.map((brick) => cluster.listen(brick));
-  await setUp(all, (brick) => ({ address: host(brick), peer }));
+  await setUp(all, (brick) => ({ address: host(brick), peer, recoveryKeyFile }));
   await read(3);
   const { bricks } = await cluster.status();
   assert.deepEqual(
