@@ -26,6 +26,11 @@ export const repositories = ["folder", "servers"] as const;
 export const plainVolumes = ["plain", "encrypted", "coded", "compressed", "mirrored"] as const;
 export const host = { name: "iqn.2026-11.example:host", secret: "the host's CHAP secret" };
 export const user = { name: "ada", password: "a password for the golden cluster" };
+/** The host that was logged in to "held" at the kill, and is fenced from "fenced". */
+export const holder = { initiator: "iqn.2026-11.example:holder", isid: 1 };
+/** The installation to which the API token "bound" belongs. */
+export const boundClient = "b".repeat(32);
+export const calendar = { calendar: "daily at 02:00", timeZone: "Europe/Zurich" };
 const serverNames = ["server-1", "server-2", "server-3", "server-4"];
 const bricks = [1, 2, 3];
 /** Where the bricks of a `RealCluster` keep their keys. */
@@ -38,6 +43,12 @@ interface Known {
   readonly claimId: string;
   /** The digest of the backup of "encrypted", by repository. */
   readonly digests: Record<string, string>;
+  /** Absent if the cluster is at feature level 1. */
+  readonly level2?: {
+    readonly recoveryKey: string;
+    /** The backup in "folder" of a volume with three copies, which no longer exists. */
+    readonly tripledDigest: string;
+  };
 }
 
 /** Two whole grains, and a write that is small enough to travel inside the map. */
@@ -130,6 +141,10 @@ export class GoldenCluster {
     });
   }
 
+  logInAsHolder(volume: string): Promise<Initiator> {
+    return readySession(this.bern, volume, holder);
+  }
+
   /** Logs in to the volume "guarded" with CHAP. Returns null if the cluster refuses. */
   async logInAsHost(secret = host.secret) {
     const grant = await this.bern.callApi("GET /v1/volumes/{name}/portals", { name: "guarded" });
@@ -184,7 +199,8 @@ export class GoldenCluster {
       await this.placeRepository(name);
       digests[name] = await this.backUp("encrypted", name);
     }
-    const known: Known = { ...(await this.#makeAccounts()), digests };
+    const accounts = await this.#makeAccounts();
+    const known: Known = { ...accounts, digests, level2: await this.#useLevel2() };
     writeFileSync(this.at("known.json"), `${JSON.stringify(known, null, 2)}\n`);
 
     // After a clean stop the indexes have tables. What follows is only in the logs.
@@ -192,6 +208,7 @@ export class GoldenCluster {
     await bern.start();
     await this.untilMirror(bern, (it) => it.protected);
     await this.write("plain", "plain");
+    await this.logInAsHolder("held");
     await Promise.all([bern.killAll(bricks), oslo.killAll([1]), this.#stopServers()]);
     const kept = ["data", keysFolder, "repository", "known.json", ...serverNames];
     const unneeded = ["startup-reserve", "LOG*", "*.pid", "backup-cache", "access-token.txt"];
@@ -241,6 +258,53 @@ export class GoldenCluster {
     return { token, certificate, claimId };
   }
 
+  async #useLevel2(): Promise<Required<Known>["level2"]> {
+    const { bern } = this;
+    const grouped = { labels: { "schedule/group": "shop" } };
+    const volumes = {
+      held: {},
+      fenced: {},
+      tripled: { copies: 3 },
+      flash: { deviceClass: "ssd" },
+      tables: grouped,
+      logs: grouped,
+    } as const;
+    for (const [name, fields] of Object.entries(volumes)) {
+      await bern.callApi("POST /v1/volumes", { name, sizeBytes: volumeBytes, ...fields });
+      await this.write(name, name);
+    }
+
+    await bern.endisk("snapshot", "create", "unfenced", "--volume", "fenced");
+    await this.logInAsHolder("fenced");
+    await bern.endisk("volume", "rollback", "fenced", "--to", "unfenced", "--force");
+
+    const times = ["--at", calendar.calendar, "--time-zone", calendar.timeZone];
+    await bern.endisk("snapshot", "schedule", "--volume", "flash", "--keep", "daily=7", ...times);
+    await bern.endisk("snapshot", "schedule", "--label", "schedule/group", "--keep", "monthly=12");
+    await bern.waitFor("the group's snapshot", async () => {
+      const { items } = await bern.callApi("GET /v1/snapshots", { volume: "tables" });
+      return items.length > 0;
+    });
+
+    // A shorter window has a grace period only if the journal has recovery points.
+    const setJournal = async (windowSeconds: number) =>
+      (await bern.callApi("POST /v1/volumes/{name}/journal", { name: "logs", windowSeconds }))
+        .items;
+    await setJournal(7200);
+    await this.write("logs", "logs");
+    await bern.waitFor("a recovery point", async () => {
+      const { details } = await bern.callApi("GET /v1/volumes/{name}", { name: "logs" });
+      return details!.journal!.recoveryPoints > 0;
+    });
+    assert.ok((await setJournal(3600))[0]!.graceEndsAt);
+
+    const tripledDigest = await this.backUp("tripled", "folder");
+    await bern.endisk("volume", "delete", "tripled", "--now");
+    await bern.callApi("POST /v1/api-tokens", { name: "bound", role: "operator" });
+    await bern.callApi("POST /v1/api-tokens/{name}/bind", { name: "bound", client: boundClient });
+    return { recoveryKey: await bern.endisk("secret", "recovery-key"), tripledDigest };
+  }
+
   async #stopServers(): Promise<void> {
     await Promise.all(this.#servers.splice(0).map((server) => endProcess(server, "SIGTERM")));
   }
@@ -251,8 +315,16 @@ export class GoldenCluster {
   }
 }
 
-function tar(...args: string[]): void {
+export function tar(...args: string[]): void {
   execFileSync("tar", ["--no-same-owner", ...args]);
+}
+
+async function readySession(site: RealCluster, volume: string, port = {}): Promise<Initiator> {
+  const target = targetOf(volume);
+  const initiator = await Initiator.connect({ ...parseAddress(site.portal(1)), target, ...port });
+  const isReady = async () => (await initiator.command(testUnitReady, {})).status === 0;
+  await site.waitFor(`volume ${volume} is ready`, isReady);
+  return initiator;
 }
 
 async function withSession<Value>(
@@ -260,11 +332,8 @@ async function withSession<Value>(
   volume: string,
   use: (initiator: Initiator) => Promise<Value>,
 ): Promise<Value> {
-  const target = targetOf(volume);
-  const initiator = await Initiator.connect({ ...parseAddress(site.portal(1)), target });
+  const initiator = await readySession(site, volume);
   try {
-    const isReady = async () => (await initiator.command(testUnitReady, {})).status === 0;
-    await site.waitFor(`volume ${volume} is ready`, isReady);
     return await use(initiator);
   } finally {
     await initiator.logout();

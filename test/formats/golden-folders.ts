@@ -11,6 +11,8 @@ import { dirname, join } from "node:path";
 
 export const goldenFolder = join(import.meta.dirname, "golden");
 
+/** The only release of feature level 1. */
+export const firstRelease = "1.0.0-rc.1";
 export const unreleased = "next";
 
 /** The folders that have this golden file. */

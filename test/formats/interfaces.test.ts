@@ -25,7 +25,7 @@ test("a field may be added, but neither be removed, nor be newly required of a c
   const apiWith = (input: string[], reply: string[], required: string[] = []): ApiDescription => {
     const body = (fields: string[]) => {
       const properties = Object.fromEntries(fields.map((name) => [name, { type: "string" }]));
-      return { content: { json: { schema: { properties, required } } } };
+      return { content: { json: { schema: { allOf: [{ properties, required }] } } } };
     };
     const post = { requestBody: body(input), responses: { 200: body(reply) } };
     return { paths: { "/a": { post } }, components: { schemas: {} } };

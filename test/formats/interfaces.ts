@@ -61,6 +61,7 @@ interface Schema {
   readonly required?: string[];
   readonly items?: Schema;
   readonly additionalProperties?: Schema | boolean;
+  readonly allOf?: Schema[];
   readonly anyOf?: Schema[];
   readonly oneOf?: Schema[];
 }
@@ -109,7 +110,7 @@ function factsOf({ paths, components }: ApiDescription): Set<string> {
       facts.add(`${at}.${field} ${isInput ? "must be given" : "is always there"}`);
     }
     for (const [field, part] of Object.entries(schema.properties ?? {})) inner(`.${field}`, part);
-    for (const part of schema.anyOf ?? schema.oneOf ?? []) inner("", part);
+    for (const part of schema.allOf ?? schema.anyOf ?? schema.oneOf ?? []) inner("", part);
     if (schema.items) inner("[]", schema.items);
     if (typeof schema.additionalProperties === "object") inner(".*", schema.additionalProperties);
   };

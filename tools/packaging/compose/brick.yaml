@@ -10,7 +10,7 @@
 name: endisk
 services:
   brick:
-    image: ${ENDISK_IMAGE_NAME:-localhost/endisk:1.0.0-rc.1}
+    image: ${ENDISK_IMAGE_NAME:-localhost/endisk:1.0.0-rc.2}
     command: [brick, --bootstrap]
     network_mode: host
     environment:

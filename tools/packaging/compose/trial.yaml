@@ -7,7 +7,7 @@
 name: endisk-trial
 services:
   endisk:
-    image: ${ENDISK_IMAGE_NAME:-localhost/endisk:1.0.0-rc.1}
+    image: ${ENDISK_IMAGE_NAME:-localhost/endisk:1.0.0-rc.2}
     command: [up]
     environment:
       ENDISK_UP_DATA: /data
