@@ -267,7 +267,7 @@ test("a volume's limits are set and lifted from its page", async () => {
   ] as const) {
     await button("More for trial").click();
     await button("Change limits").click();
-    await page.getByLabel("IOPS").fill(iops);
+    await page.getByRole("textbox", { name: "IOPS" }).fill(iops);
     await page.getByLabel("Bandwidth in MiB/s").fill("50");
     await button("Change").click();
     await page.getByText(shown, { exact: true }).waitFor();
