@@ -88,6 +88,8 @@ before(async () => {
   await cluster.endisk("volume", "delete", "gone");
   await cluster.endisk("snapshot", "create", "last", "--volume", "destroyed");
   await cluster.endisk("volume", "delete", "destroyed", "--now", "--keep-snapshots", "--force");
+  const recoveryKey = await cluster.endisk("secret", "recovery-key");
+  writeFileSync(at("recovery.key"), recoveryKey, { mode: 0o600 });
   // 3. All bricks die at once, and only one folder is left.
   await cluster.killAll([1, 2, 3]);
   for (const number of [1, 3]) rmSync(cluster.brickFolder(number), { recursive: true });
@@ -178,13 +180,13 @@ test("without any cluster state, rescue finds the volumes from their stored data
   assert.equal(list.code, 8, list.output);
   const written = readFileSync(at("written.img"));
   const secret = Buffer.alloc(MiB, 2);
-  for (const [volume, expected] of [
+  for (const [volume, expected, ...key] of [
     ["branch-2", written],
-    ["branch-3", secret],
+    ["branch-3", secret, "--recovery-key-file", at("recovery.key")],
   ] as const) {
     const image = at(`${volume}.img`);
-    const { code } = await runEndisk(["rescue", volume, "--to", image, "--data", copy]);
-    assert.equal(code, 8);
+    const rescued = await runEndisk(["rescue", volume, "--to", image, "--data", copy, ...key]);
+    assert.equal(rescued.code, 8, rescued.output);
     const found = readFileSync(image);
     assert.ok(found.length >= MiB && expected.subarray(0, found.length).equals(found), volume);
     assert.ok(
