@@ -28,6 +28,8 @@ assert.notEqual(oldBuild, buildVersion);
 
 const assertHostWasServed = await startUnderLoad(lab, machines);
 
+/** `endisk status` fails if it has a warning. */
+const statusAsJson = "endisk status --all --json || true";
 const bricks = async (): Promise<Brick[]> =>
   JSON.parse(await a.sh("endisk brick list --json")).items;
 /** Each brick's machine, whether it runs the old build, and how often it has started. */
@@ -36,6 +38,7 @@ const overview = async () =>
     const age = build === undefined ? "down" : build === oldBuild ? "old" : "new";
     return `${machine} ${age} ${boot}`;
   });
+const level = async (): Promise<number> => JSON.parse(await a.sh(statusAsJson)).level;
 const buildCount = async (machine: Machine) =>
   Number(await machine.sh("ls /usr/lib/endisk/builds | wc -l"));
 
@@ -87,16 +90,36 @@ test("one machine goes back to the older package", async () => {
   assert.equal(await buildCount(b), 1);
 });
 
-test("once the upgrade is finished, no data disk has a key", async () => {
-  await b.install(newPackage);
+test("the other machines go back too, one of them after a crash of the new build", async () => {
+  await Promise.all([a, c].map((machine) => machine.install(oldPackage)));
+  await c.cutPower();
+  await c.start();
+  await b.sh("until endisk brick can-stop 1 --whole-machine; do sleep 1; done", patient);
   await b.sh("endisk upgrade", patient);
+  assert.deepEqual(await overview(), ["a old 3", "b old 3", "b old 3", "c old 3"]);
+});
+
+test("once the upgrade is finished, no data disk has a key", async () => {
+  await Promise.all(machines.map((machine) => machine.install(newPackage)));
+  await b.sh("endisk upgrade", patient);
+  assert.deepEqual(await overview(), ["a new 4", "b new 4", "b new 4", "c new 4"]);
+  assert.equal(await level(), 1);
   const said = await a.sh("echo y | script -qec 'endisk upgrade --finish' /dev/null");
+  assert.equal(await level(), 2);
   assert.ok(said.includes(await c.sh("endisk secret recovery-key")), said);
   for (const machine of machines) {
     await machine.sh("while ls /srv/*/master.key; do sleep 1; done", patient);
     const keys = "cat /var/lib/endisk-keys/*/master.key /var/lib/endisk-keys/*/cluster.secret";
     assert.equal(await machine.sh(`${keys} >keys; grep -rlFf keys /srv || true`), "");
   }
+});
+
+test("the way back is then refused, and the bricks restart from their key folders", async () => {
+  await c.install(oldPackage);
+  await assert.rejects(a.sh("endisk upgrade", patient), /brick 4 cannot run .* is at level 2/);
+  await c.install(newPackage);
+  await a.sh("endisk brick restart 1 2 3 4", patient);
+  assert.deepEqual(await overview(), ["a new 5", "b new 5", "b new 5", "c new 5"]);
 });
 
 test("the host was served throughout, and all its writes are there", async (t) => {
