@@ -1,18 +1,20 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { AwsV4Signer } from "aws4fetch";
 import { KiB, MiB } from "../../sizes.ts";
+import { FolderStore } from "../store/folder-store-io.ts";
 import { s3Place } from "../store/s3-address.ts";
 import { S3Client } from "../store/s3-client-io.ts";
 import { S3Store } from "../store/s3-store.ts";
 import { startServer } from "../store/testing/server-rig.ts";
 import { rejectsWith } from "../store/testing/store-suite.ts";
+import { BackupServer } from "./backup-server.ts";
 
-/** A client that has the access token tries to take more than its quota. */
+/** A client that has the access token tries to take more than its quota or its folder. */
 
 async function begin(t: TestContext, sizeBytes: number) {
   const rig = await startServer(sizeBytes);
@@ -69,4 +71,26 @@ test("replies that the client does not read take a bounded amount of memory", as
   for (let attempt = 1; !(await store.get("a", { lastBytes: 1 }).catch(() => null)); attempt += 1) {
     assert.ok(attempt < 200, "the server stays busy");
   }
+});
+
+test("no name of an object reaches the server's own files", async (t) => {
+  const { rig, store } = await begin(t, 64 * KiB);
+  await store.put("a/b", [Buffer.from("kept")]);
+  // END's client refuses such names itself, so the requests go straight to a server.
+  const files = new FolderStore(rig.folder, { markerNames: ["server.json"], nowMs: Date.now });
+  const server = await BackupServer.open("lab2", files, 64 * KiB);
+  const ask = (method: string, name: string, query = "", body = "") => {
+    const parts = { query: new URLSearchParams(query), headers: {}, body: Buffer.from(body) };
+    return server.answer({ method, path: `/lab2/${name}`, ...parts });
+  };
+  assert.equal(String((await ask("GET", "a/b")).body), "kept");
+  for (const name of ["../server.json", "a/../../server.json", "/../server.json"]) {
+    for (const method of ["GET", "HEAD", "PUT", "DELETE"]) {
+      assert.equal((await ask(method, name)).status, 400, `${method} ${name}`);
+    }
+    await ask("POST", "", "delete", `<Delete><Object><Key>${name}</Key></Object></Delete>`);
+  }
+  assert.match(String((await ask("GET", "", "list-type=2")).body), /<Key>a\/b<\/Key>/);
+  assert.doesNotMatch(String((await ask("GET", "", "list-type=2&prefix=../")).body), /<Key>/);
+  assert.equal(readFileSync(join(rig.folder, "server.json"), "utf8"), "{}");
 });
