@@ -195,7 +195,7 @@ function exitCodesPage(): string {
   return page(
     "Exit codes",
     table(["code", "meaning"], rows),
-    "Code 8 comes from `endisk status --check`, `endisk repository test`, `endisk repository verify`,\n" +
-      "`endisk doctor`, `endisk rescue` and `endisk backup restore --to`.",
+    "Code 8 also means that `endisk brick can-stop` says no, that a check keeps `endisk setup` or\n" +
+      "`endisk upgrade` from starting, or that the work of `--wait` cannot go on.",
   );
 }
