@@ -6,7 +6,7 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MiB } from "../../brick/sizes.ts";
 import { run } from "../harness/run-tool-io.ts";
-import { waitFor } from "../harness/wait-io.ts";
+import { succeeds, waitFor } from "../harness/wait-io.ts";
 import { Proxmox } from "./proxmox-io.ts";
 
 const pve = new Proxmox({ bricks: 4, capacity: "256MiB" });
@@ -26,14 +26,24 @@ async function fill(name: string) {
   return async (other = name) => run("qemu-img", "compare", file, await urlOf(other));
 }
 
-test("a removed disk gives way to its project's quota", async () => {
-  await bricks.callApi("POST /v1/projects", { name: "small", usedBytesMax: 34 * MiB });
+/** Gives a project a quota of 1 MiB, and waits until END has counted more than that. */
+async function exceedQuota(name: string): Promise<void> {
+  const limit = () => bricks.callApi("POST /v1/projects/{name}/set", { name, usedBytesMax: MiB });
+  await waitFor("the quota", async () => (await limit()).usedBytes > MiB, { limitMs: 600_000 });
+}
+
+test("a removed disk outlasts its project's quota, and counts until it is destroyed", async () => {
   await pve.add("small");
-  await call("alloc_image small 100 raw - 16384");
+  await call("alloc_image small 100 raw - 2048");
   await fill("small.vm-100-disk-0");
   await call("free_image small vm-100-disk-0");
-  const isGone = async () => (await bricks.callApi("GET /v1/deleted-volumes")).items.length === 0;
-  await waitFor("the disk is destroyed", isGone, { limitMs: 600_000 });
+  await exceedQuota("small");
+  const allocate = () => call("alloc_image small 101 raw - 2048");
+  await assert.rejects(allocate(), /project small uses/);
+  const { items } = await bricks.callApi("GET /v1/deleted-volumes");
+  assert.equal(items.length, 1);
+  await bricks.callApi("POST /v1/deleted-volumes/{volume}/destroy", { volume: items[0]!.name });
+  await waitFor("a new disk", () => succeeds(allocate()));
 });
 
 test("a snapshot that is refused for lack of space costs no undo snapshot", async () => {
@@ -42,9 +52,7 @@ test("a snapshot that is refused for lack of space costs no undo snapshot", asyn
   await fill(name);
   await call("volume_snapshot tight vm-100-disk-0 s");
   for (const _time of [1, 2]) await call("volume_snapshot_rollback tight vm-100-disk-0 s");
-  const limit = () =>
-    bricks.callApi("POST /v1/projects/{name}/set", { name: "tight", usedBytesMax: MiB });
-  await waitFor("the quota", async () => (await limit()).usedBytes > MiB, { limitMs: 600_000 });
+  await exceedQuota("tight");
   await assert.rejects(call("volume_snapshot tight vm-100-disk-0 t"), /project tight uses/);
   assert.equal((await pve.snapshotsOf(name)).length, 3);
 });
