@@ -36,6 +36,7 @@ class Fuzzer {
   readonly #operator: Operator;
   readonly #prng: Prng;
   #examples: Example[] = [];
+  killCount = 0;
 
   constructor(seed: number, { cluster, operator }: { cluster: SimCluster; operator: Operator }) {
     this.#prng = new Prng(seed);
@@ -56,8 +57,13 @@ class Fuzzer {
   async command(seed: number): Promise<void> {
     const [command] = await fc.sample(anyCommand, { seed, numRuns: 1 });
     const result = await this.#answer(this.#anyNode().control.submit(command!));
-    if (result.ok) return;
-    this.#mustExplain(JSON.stringify(command), result.fault);
+    if (!result.ok) this.#mustExplain(JSON.stringify(command), result.fault);
+    else if (command!.type === "endStop") {
+      // A brick sends this as its last command, and that boot never gets a lease again.
+      this.cluster.kill(command!.number);
+      this.killCount += 1;
+      await this.cluster.boot(command!.number);
+    }
   }
 
   async call(): Promise<void> {
@@ -139,7 +145,8 @@ for (const seed of [...seeds, ...Array.from({ length: more }, (_, at) => 1000 + 
       await fuzzer.call();
       await fuzzer.scsi();
     }
-    assert.deepEqual(cluster.world.crashes, []);
+    const { crashes } = cluster.world;
+    assert.equal(crashes.length, fuzzer.killCount, JSON.stringify(crashes));
     assert.deepEqual([...cluster.nodes.keys()].sort(), [1, 2, 3]);
     for (const node of cluster.nodes.values()) {
       assert.ok(await cluster.world.complete(node.control.refresh()), `brick ${node.number}`);
