@@ -195,7 +195,7 @@ function exitCodesPage(): string {
   return page(
     "Exit codes",
     table(["code", "meaning"], rows),
-    "Code 8 also means that `endisk brick can-stop` says no, that a check keeps `endisk setup` or\n" +
-      "`endisk upgrade` from starting, or that the work of `--wait` cannot go on.",
+    "Code 8 also means that `endisk brick can-stop` says no, or that a check keeps `endisk setup`,\n" +
+      "`endisk upgrade` or `endisk brick restart` from starting.",
   );
 }
