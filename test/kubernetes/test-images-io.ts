@@ -27,8 +27,8 @@ export async function buildTestImages(lab: Lab): Promise<string> {
     cp ${process.execPath} ${nodeRoot()}/usr/bin/busybox ${nodeRoot()}/usr/bin/sqlite3 root/bin
     chroot root /bin/busybox --install -s /bin
     cd ${nodeRoot()}
-    libraries=$(chroot . ldd /usr/bin/sqlite3 /usr/bin/apt | grep -o '\\s/\\S*' | sort -u | tr -d ' \\t')
-    for path in $libraries $(ls -d /lib/*-gnu/libdl.so.2 /lib/*-gnu/libpthread.so.0); do
+    needs=$(chroot . ldd /usr/bin/sqlite3; ldd ${process.execPath})
+    for path in $(echo "$needs" | grep -o '\\s/\\S*' | sort -u); do
       mkdir -p ${folder}/root$(dirname $path); chroot . cat $path >${folder}/root$path
     done
     cd ${folder}
