@@ -62,13 +62,20 @@ async function killGateway(seed: number, largeMiB: number) {
 }
 
 for (const seed of someSeeds(4)) {
-  test(`no write waits 15 s while the other bricks have space, seed ${seed}`, async (t) => {
-    const { isWarned, wasThrottled, stopHosts } = await killGateway(seed, 33);
-    const longestMs = await stopHosts();
-    t.diagnostic(`the longest write took ${Math.round(longestMs)} ms`);
-    assert.deepEqual({ isWarned, wasThrottled }, { isWarned: false, wasThrottled: true });
-    assert.ok(longestMs < pauseMsMax, `${longestMs} ms`);
-  });
+  // Status warns early, because a rebuild must leave a tenth of each brick to hosts.
+  for (const [largeMiB, isWarned] of [
+    [20, false],
+    [33, true],
+  ] as const) {
+    test(`no write waits 15 s while the other bricks have space, ${largeMiB} MiB, seed ${seed}`, async (t) => {
+      const killed = await killGateway(seed, largeMiB);
+      const longestMs = await killed.stopHosts();
+      t.diagnostic(`the longest write took ${Math.round(longestMs)} ms`);
+      assert.equal(killed.isWarned, isWarned);
+      assert.ok(killed.wasThrottled);
+      assert.ok(longestMs < pauseMsMax, `${longestMs} ms`);
+    });
+  }
 
   test(`if they have not, status has warned, and writes end when the brick returns, seed ${seed}`, async () => {
     const { cluster, isWarned, stopHosts } = await killGateway(seed, 45);
