@@ -28,7 +28,10 @@ async function faultsOf(
 ): Promise<string[]> {
   const sinceMs = world.clock.nowMs;
   const answers = requests.map(async ({ route, fields }) => {
-    const reply = await operator.ask(route, fields);
+    // The example names the brick that has failed, whose upgrade must be refused.
+    const isUpgrade = route === "POST /v1/bricks/{number}/upgrade";
+    const running = { number: (operator.absent % 3) + 1 };
+    const reply = await operator.ask(route, isUpgrade ? running : fields);
     const tookMs = Math.round(world.clock.nowMs - sinceMs);
     if (!reply.ok) return [`${route}: ${reply.fault.message}`];
     return tookMs > limitMs ? [`${route} took ${tookMs} ms`] : [];
@@ -97,4 +100,7 @@ test("a request that needs a brick which is down is refused at once, naming the 
       route,
     );
   }
+  const upgrade = operator.ask("POST /v1/bricks/{number}/upgrade", { number: absent });
+  const reply = await world.complete(upgrade, atOnceMs);
+  assert.equal(reply.ok || reply.fault.message, `no answer from brick ${absent}`);
 });
