@@ -72,7 +72,7 @@ import { brickMetrics } from "./metrics/brick-metrics.ts";
 import { CommandCounters } from "./metrics/command-counters.ts";
 import { type MetricsText, metricsText } from "./metrics/metrics.ts";
 import { searchPeers } from "./peer-search-io.ts";
-import { releaseSpareInodes, takeSpareInodes } from "./spare-inodes-io.ts";
+import { takeSpareInodes, withSpareInodes } from "./spare-inodes-io.ts";
 import { restartForSpace, storeFolderName, withStartSpace } from "./start-space-io.ts";
 
 /** The folder that caches which blocks each repository holds. It can be deleted at any time. */
@@ -85,13 +85,20 @@ const segmentFilesMax = 65_536;
  * Starts a brick on a real machine: builds the node on the real disk and network, then opens the
  * iSCSI portal and the admin API, and connects the metrics. `restart` is called for an upgrade.
  */
-export async function startBrick(
+export function startBrick(
   options: BrickOptions,
   installation: Installation | undefined,
 ): Promise<RunningBrick> {
   // No other user may read the files of this process or its workers, whatever the folder's mode.
   process.umask(0o077);
   settleCollector(options.memoryBytes);
+  return withSpareInodes(options.dataFolder, () => openBrick(options, installation));
+}
+
+async function openBrick(
+  options: BrickOptions,
+  installation: Installation | undefined,
+): Promise<RunningBrick> {
   const folder = await openFolder(options);
   const peers = peerNetworkOf(options, folder);
   const sites = await openSiteNetwork(options);
@@ -193,7 +200,6 @@ async function openFolder(options: BrickOptions) {
   const storeFolder = join(dataFolder, storeFolderName);
   // Check the key file before the brick joins, because joining uses up the join token.
   if (masterKeyFile !== null) masterKeyOf(dataFolder, storeFolder, masterKeyFile);
-  releaseSpareInodes(dataFolder);
   const establish = () => establishIdentity(options);
   const { identity } = await withStartSpace(dataFolder, log, establish);
   const keys = new KeyKeeper(options, identity);

@@ -1,4 +1,4 @@
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 /**
@@ -12,8 +12,18 @@ const spareCount = 32;
 /** Where inodes are short, so many stay free for the running brick. */
 const leftCount = 8;
 
-export function releaseSpareInodes(dataFolder: string): void {
-  rmSync(join(dataFolder, folderName), { recursive: true, force: true });
+/** Lends the inodes to `start`. If that fails, they are kept for the next attempt. */
+export async function withSpareInodes<Value>(dataFolder: string, start: () => Promise<Value>) {
+  const folder = join(dataFolder, folderName);
+  const hadSpares = existsSync(folder);
+  rmSync(folder, { recursive: true, force: true });
+  try {
+    return await start();
+  } catch (error) {
+    // A folder that has no brick yet must stay empty.
+    if (hadSpares) takeSpareInodes(dataFolder);
+    throw error;
+  }
 }
 
 /** Takes as many as there are. It never throws, since the brick runs without them too. */
