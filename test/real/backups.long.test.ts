@@ -115,3 +115,11 @@ test("a new cluster restores a backup, and backs it up again without sending a b
   assert.equal(await backup(), digests[0]);
   assert.equal(readdirSync(at("away/blocks")).length, packsBefore, "no block was sent again");
 });
+
+test("a new repository that is given another's recovery file says why it is not made", async () => {
+  mkdirSync(at("second"));
+  const options = ["--at", at("second"), "--recovery-file", at("recovery.txt")];
+  const refused = await cluster.tryEndisk("repository", "create", "second", ...options);
+  assert.equal(refused.code, 2);
+  assert.match(refused.output, /recovery file of .*away.* give --recovery-file a new name/);
+});

@@ -184,6 +184,13 @@ async function create(given: string, options: CreateOptions): Promise<void> {
   const file = path === undefined || isKnown ? null : new NewRecoveryFile(path);
   const made = await ask(options, "POST /v1/repositories", asked).catch((error) => {
     file?.remove();
+    // The file of another repository is easily named by mistake, and the refusal cannot know of it.
+    const other = known?.recoveryFile?.address;
+    if (other !== undefined && other !== address) {
+      sayNote(
+        `${path} is the recovery file of ${other}, so END looked for that repository; for a new one, give --recovery-file a new name`,
+      );
+    }
     throw error;
   });
   if (hasExisted(made)) {
