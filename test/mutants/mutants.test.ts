@@ -11,6 +11,14 @@ import { partOf, readPart } from "./parts.ts";
 
 const at = (path: string) => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
+/** Whether a test file has the text, or a file that it imports, as it may a shared suite. */
+function hasText(path: string, text: string): boolean {
+  const source = readFileSync(path, "utf8");
+  const imported = source.match(/(?<=from ")\.[^"]+\.ts(?=";$)/gm) ?? [];
+  const hasIt = (name: string) => readFileSync(join(path, "..", name), "utf8").includes(text);
+  return source.includes(text) || imported.some(hasIt);
+}
+
 test("every mutant can be made of the source as it is", () => {
   assert.ok(mutants.length >= 25);
   assert.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length);
@@ -23,7 +31,7 @@ test("every mutant can be made of the source as it is", () => {
     }
     if (scenario === undefined) continue;
     const named = `test("${scenario}", `;
-    const isThere = caughtBy.some((path) => readFileSync(at(path), "utf8").includes(named));
+    const isThere = caughtBy.some((path) => hasText(at(path), named));
     assert.ok(isThere, `"${name}": ${caughtBy} has no test "${scenario}"`);
   }
 });
