@@ -131,7 +131,7 @@ proxmox token pve --out @pve.token
 proxmox add pve => this machine has no Proxmox
 volume create db --size 16MiB --copies 1
 volume create db --size 16MiB --copies 1 --exist-ok
-volume create db --size 32MiB --copies 1 --exist-ok => sizeBytes is
+volume create db --size 32MiB --copies 1 --exist-ok => its size is
 volume list
 volume codes
 space
