@@ -4,7 +4,7 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
 import { askActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { redirectBrick } from "../../../control/state/hosts/access.ts";
-import { sized } from "../../tiers/run-size.ts";
+import { isRelease, sized } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 
 const minuteMs = 60_000;
@@ -57,16 +57,18 @@ test("30 volumes spread again after each brick has restarted, and no data are co
   assert.equal(cluster.copiedBytes, 0);
 });
 
-test("a cluster with steady hosts makes no move", async () => {
-  const { cluster, moves, counts } = await sceneWith(4, [{ portals: [1, 2, 3] }]);
-  await cluster.run(3 * minuteMs);
-  assert.deepEqual([counts(), moves.length], [[2, 1, 1], 2]);
-  for (let minutes = 0; minutes < sized({ gate: 35, release: 24 * 60 }); minutes += 1) {
-    await cluster.disk.write(0, 4096);
-    await cluster.run(minuteMs);
-  }
-  assert.equal(moves.length, 2);
-});
+if (isRelease) {
+  test("a cluster with steady hosts makes no move", async () => {
+    const { cluster, moves, counts } = await sceneWith(4, [{ portals: [1, 2, 3] }]);
+    await cluster.run(3 * minuteMs);
+    assert.deepEqual([counts(), moves.length], [[2, 1, 1], 2]);
+    for (let minutes = 0; minutes < sized({ gate: 35, release: 24 * 60 }); minutes += 1) {
+      await cluster.disk.write(0, 4096);
+      await cluster.run(minuteMs);
+    }
+    assert.equal(moves.length, 2);
+  });
+}
 
 test("a volume follows its only host, or the only portal of its hosts", async () => {
   const all = [1, 2, 3];
@@ -82,23 +84,25 @@ test("a volume follows its only host, or the only portal of its hosts", async ()
   }
 });
 
-test("a volume does not go back and forth with its host, nor against the host's wish", async () => {
-  const host = { portals: [1] };
-  const { cluster, moves } = await sceneWith(1, [host]);
-  const visit = async (portals: number[], forMs: number) => {
-    for (const portal of portals) {
-      host.portals = [portal];
-      await cluster.run(forMs);
-    }
-  };
-  await visit([2, 3, 2, 3], 30_000);
-  assert.equal(moves.length, 0);
-  await visit([2, 3, 1, 2], 2 * minuteMs);
-  assert.equal(moves.length, 1);
-  await cluster.world.complete(cluster.volumeAt(2)!.moveTo(3));
-  await cluster.run(30 * minuteMs);
-  assert.equal(cluster.volumeHolder(volumeName), 3);
-});
+if (isRelease) {
+  test("a volume does not go back and forth with its host, nor against the host's wish", async () => {
+    const host = { portals: [1] };
+    const { cluster, moves } = await sceneWith(1, [host]);
+    const visit = async (portals: number[], forMs: number) => {
+      for (const portal of portals) {
+        host.portals = [portal];
+        await cluster.run(forMs);
+      }
+    };
+    await visit([2, 3, 2, 3], 30_000);
+    assert.equal(moves.length, 0);
+    await visit([2, 3, 1, 2], 2 * minuteMs);
+    assert.equal(moves.length, 1);
+    await cluster.world.complete(cluster.volumeAt(2)!.moveTo(3));
+    await cluster.run(30 * minuteMs);
+    assert.equal(cluster.volumeHolder(volumeName), 3);
+  });
+}
 
 test("a drain shares its volumes out, and they spread to a new brick unless that is off", async () => {
   const { cluster, counts } = await sceneWith(6, []);

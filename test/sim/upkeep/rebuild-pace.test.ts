@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
+import { isRelease } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
 /**
@@ -115,10 +116,12 @@ test("on spinning disks, a rebuild also takes what a modest guest leaves", async
   assert.ok(result.p99Ms <= 150, result.text);
 });
 
-test("a rebuild yields to hosts that fill the link, and still makes progress", async () => {
-  const result = await rebuildBeside(await startDegraded("ssd"), 3, bulkWriter, 1200);
-  assert.ok(result.keptShare >= 0.9 && result.linkShare > 0, result.text);
-});
+if (isRelease) {
+  test("a rebuild yields to hosts that fill the link, and still makes progress", async () => {
+    const result = await rebuildBeside(await startDegraded("ssd"), 3, bulkWriter, 1200);
+    assert.ok(result.keptShare >= 0.9 && result.linkShare > 0, result.text);
+  });
+}
 
 test("a host that waits for each write loses little more than the share of time", async () => {
   const loneWriter: Load = { depth: 1, periodMs: 0, send: (...args) => write(...args, 8 * KiB) };

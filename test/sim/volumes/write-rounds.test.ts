@@ -5,6 +5,7 @@ import { pauseFor } from "../../../brick/platform/pause.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, KiB } from "../../../brick/sizes.ts";
+import { isRelease } from "../../tiers/run-size.ts";
 import { KnownDisk } from "../engine/known-disk.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { metricsAt } from "../testing/metrics.ts";
@@ -134,12 +135,14 @@ test("a round does not wait for hosts whose writes overlap others", async () => 
   assert.ok(gain > 1.15, `${gain}`);
 });
 
-test("rounds do not slow down bursts of writes, or a queue that fills the link", async () => {
-  for (const load of [{ depth: 8, isBursty: true }, { depth: 96 }]) {
-    const { gain } = await compare(load);
-    assert.ok(gain > 0.93, `${gain}`);
-  }
-});
+if (isRelease) {
+  test("rounds do not slow down bursts of writes, or a queue that fills the link", async () => {
+    for (const load of [{ depth: 8, isBursty: true }, { depth: 96 }]) {
+      const { gain } = await compare(load);
+      assert.ok(gain > 0.93, `${gain}`);
+    }
+  });
+}
 
 test("rounds cost nothing if their messages are lost", async () => {
   const prepare = (cluster: SimCluster) => cluster.lose(1, mapRoundMessage.type);
