@@ -274,3 +274,32 @@ test("each backup tells what it added, and the repository what all its objects t
     assert.ok(Math.abs(afterBytes - beforeBytes - addedBytes) < 8192);
   }
 });
+
+test("a missing base is blamed on the store, unless the run is late and its own expiry took it", async () => {
+  const scene = new BackupScene();
+  await scene.create(true);
+  const { worker, access } = workerOn(scene.store, scene.clock, scene);
+  const volume = new MemoryVolume(1, MiB);
+  const newRun = (base: string) => {
+    scene.wallMs += hourMs;
+    volume.writeRandom(0);
+    const volumes = [{ ...volume, base, source: volume.snapshot().since(null) }];
+    return { ...scene.about(volume), ...unwatched, volumes };
+  };
+  const digestOf = async (run: ReturnType<typeof newRun>) =>
+    (await worker.run(access, run)).backups[0]!.digest;
+  const remove = async (wanted: string) => {
+    const found = (await worker.list(access)).filter(({ digest }) => digest === wanted);
+    for (const { backup } of found) await worker.remove(access, backup);
+  };
+  const first = await digestOf(newRun(""));
+  const repeated = newRun(first);
+  const second = await digestOf(repeated);
+  await remove(first);
+  await digestOf(repeated);
+  assert.equal(worker.troubles.of(access, "damage"), "");
+
+  await remove(second);
+  await digestOf(newRun(second));
+  assert.match(worker.troubles.of(access, "damage"), /the previous backup of \S+ is gone/);
+});

@@ -283,7 +283,12 @@ export class LocalWorker implements BackupWorker {
     const found = earlier().find(({ record }) => record.digest === base) ?? null;
     // Read again, since it may have been deleted and pruned while other volumes were backed up.
     const older = found && (await unlessDamagedBackup(() => repository.backup(found.name)));
-    if (base !== "" && older === null) {
+    // A brick that was frozen or has just started may repeat a run that has ended, and whose
+    // retention has expired the base.
+    const isLate = backupsOf(opened.listed, clusterId, uuid).some(
+      ({ record }) => record.snapshot.id === snapshot.id,
+    );
+    if (base !== "" && older === null && !isLate) {
       this.#note(access, "damage", `the previous backup of ${name} is gone from ${access.address}`);
     }
     const least = Math.max(1, wanted.known?.firstSequence ?? 0);
