@@ -44,6 +44,7 @@ async function start() {
       ...{ platform, workers: new Workers(platform), worker, state: () => cluster.state },
       self: workerBrickOf(cluster.state, cluster.state.repositories.offsite!)!,
       keys: { accessTo: () => access } as never,
+      refresh: async () => true,
       submit: async (command) => (isCut ? new Promise(() => {}) : cluster.run(command)),
       openSnapshot: () => ({ ...source, confirm: async () => true }),
     });

@@ -30,6 +30,7 @@ class RunnerScene extends BackupScene {
   readonly runner: BackupRunner;
   readonly workers: Workers;
   runs = 0;
+  refresh = async () => true;
 
   constructor(run: (run: BackupRun) => Promise<BackupRunDone>) {
     super();
@@ -65,6 +66,7 @@ class RunnerScene extends BackupScene {
       worker: worker as never,
       keys: { accessTo: () => ({}) } as never,
       state: () => this.state,
+      refresh: () => this.refresh(),
       submit: async (command) => {
         this.submitted.push(command);
         return { ok: true, value: 0 };
@@ -92,6 +94,18 @@ test("a backup runs once, even if the cluster state is slow to record its comple
     ["endBackup"],
   );
   assert.equal(scene.runner.sentBytes.get(`${red} ${offsite}`), 5);
+});
+
+test("a brick with an old state begins no run, least of all one that has ended", async () => {
+  const scene = new RunnerScene(async () => done);
+  scene.refresh = async () => false;
+  await scene.pass(minute);
+  scene.refresh = async () => {
+    scene.endRun(Object.keys(scene.state.backupRuns)[0]!);
+    return true;
+  };
+  await scene.pass(5 * minute);
+  assert.deepEqual([scene.runs, scene.state.backupRuns], [0, {}]);
 });
 
 test("a failure to expire old backups is logged, and does not fail the new one", async () => {

@@ -46,6 +46,8 @@ export interface BackupRunnerDeps {
   readonly worker: BackupWorker;
   readonly keys: RepositoryKeys;
   state(): ClusterState;
+  /** Resolves to true once `state` is current, or to false if no leader answers. */
+  refresh(): Promise<boolean>;
   submit(command: Command): Promise<CommandResult>;
   /** Returns null if the volume has no such snapshot. */
   openSnapshot(choice: {
@@ -182,8 +184,11 @@ export class BackupRunner {
     const active: Active = { run, workKey, begunMs, abort, reports: new Map(), unfit: new Map() };
     this.#active.set(run.repository, active);
     const about = { repository: repository.name, snapshot: snapshot.name };
-    this.#deps.platform.trace("backup.begun", about);
     try {
+      // The state of a brick that was frozen or has just started may list a run that has ended.
+      if (!(await this.#deps.refresh())) throw new Error("the cluster has no leader");
+      if (!this.#isOurs(this.#deps.state(), run)) return;
+      this.#deps.platform.trace("backup.begun", about);
       const done = await this.#loop.during(this.#backup(active, repository, snapshot));
       this.#loop.noteProgress(run.id);
       this.#deps.platform.trace("backup.stored", { ...about, sentBytes: done.sentBytes });

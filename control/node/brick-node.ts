@@ -479,6 +479,7 @@ function startServices(
     ...deps,
     random,
     keys,
+    refresh: () => control.refresh(),
     worker: options.backupWorker ?? noBackupWorker,
     openSnapshot: (choice) => volumes.openSnapshot(choice),
   });

@@ -283,8 +283,7 @@ export class LocalWorker implements BackupWorker {
     const found = earlier().find(({ record }) => record.digest === base) ?? null;
     // Read again, since it may have been deleted and pruned while other volumes were backed up.
     const older = found && (await unlessDamagedBackup(() => repository.backup(found.name)));
-    // A brick that was frozen or has just started may repeat a run that has ended, and whose
-    // retention has expired the base.
+    // While this brick was frozen, another may have ended the run and expired its base.
     const isLate = backupsOf(opened.listed, clusterId, uuid).some(
       ({ record }) => record.snapshot.id === snapshot.id,
     );

@@ -116,7 +116,6 @@ export async function cancelBackups(admin: Admin, name: string, volumes: readonl
     if (run.repository !== repository || !isMeant) continue;
     // A snapshot that is completed after its run has ended would never be deleted.
     await untilSnapshotTaken(admin, run.id, run.snapshot);
-    if (admin.state.backupRuns[run.id] === undefined) continue;
     const nothing = { backups: [], sentBytes: 0 };
     await admin.submit({ type: "endBackup", id: run.id, ...nothing, isCancelled: true });
   }

@@ -184,6 +184,15 @@ test("a stuck backup run counts as failed if it is abandoned, but not if it is c
   assert.deepEqual(failuresAfter(false), ["it is full"]);
 });
 
+test("cancelling a run that has just ended is no error", () => {
+  const cluster = new BackupScene();
+  const id = cluster.beginRun([red]);
+  cluster.takeSnapshotOf(id);
+  cluster.endRun(id);
+  const cancel = { type: "endBackup", id, backups: [], sentBytes: 0, isCancelled: true } as const;
+  assert.equal(cluster.refused(cancel), "no_change");
+});
+
 test("a destroyed volume is dropped from backup schedules and runs; other volumes stay", () => {
   const cluster = new BackupScene();
   cluster.ok({ type: "setBackupSchedule", uuids: [red, green], repository: offsite, rule });

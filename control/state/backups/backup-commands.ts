@@ -450,7 +450,7 @@ function noteBackupFault(
 function endBackup(state: ClusterState, command: CommandOf<"endBackup">): Applied {
   const { id } = command;
   const { [id]: run, ...backupRuns } = state.backupRuns;
-  if (run === undefined) return noRun(state, id);
+  if (run === undefined) return noRun(state, id, command.isCancelled ? "no_change" : "unknown");
   const { repository, snapshot, uuids } = run;
   const taken = snapshotById(state, snapshot);
   // A volume that was destroyed during the run keeps its backup, but the state does not record it.
@@ -569,6 +569,6 @@ function noRepository(state: ClusterState, id: string): Applied {
   return refuse(state, "unknown", `there is no repository ${id}`);
 }
 
-function noRun(state: ClusterState, id: string): Applied {
-  return refuse(state, "unknown", `there is no backup run ${id}, or it has ended`);
+function noRun(state: ClusterState, id: string, code: CommandFault["code"] = "unknown"): Applied {
+  return refuse(state, code, `there is no backup run ${id}, or it has ended`);
 }
