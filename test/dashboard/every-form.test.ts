@@ -9,7 +9,7 @@ import {
   type SampleServer,
   serveSample,
 } from "../../control/dashboard/testing/sample-server-io.ts";
-import { isRelease, sized } from "../tiers/run-size.ts";
+import { releaseTest, sized } from "../tiers/run-size.ts";
 import { launchBrowser, narrowPhone, overflowing, painted, visit } from "./browser-io.ts";
 
 /**
@@ -151,18 +151,17 @@ test("none of them threw", () => {
   );
 });
 
-if (isRelease)
-  test("those were all the changes that the page can ask for", () => {
-    const folder = `${import.meta.dirname}/../../control/dashboard/page`;
-    const source = globSync(`${folder}/**/*.ts`).map((path) => readFileSync(path, "utf8"));
-    const left = new Set(source.join().match(/(?<=")POST \/v1\/[^"]+/g));
-    for (const request of sent) {
-      const found = findRoute(routes, { method: "POST", path: new URL(request.url()).pathname });
-      assert.ok("name" in found, request.url());
-      left.delete(found.name);
-    }
-    assert.deepEqual(
-      [...left].filter((name) => !elsewhere.test(name)),
-      [],
-    );
-  });
+releaseTest("those were all the changes that the page can ask for", () => {
+  const folder = `${import.meta.dirname}/../../control/dashboard/page`;
+  const source = globSync(`${folder}/**/*.ts`).map((path) => readFileSync(path, "utf8"));
+  const left = new Set(source.join().match(/(?<=")POST \/v1\/[^"]+/g));
+  for (const request of sent) {
+    const found = findRoute(routes, { method: "POST", path: new URL(request.url()).pathname });
+    assert.ok("name" in found, request.url());
+    left.delete(found.name);
+  }
+  assert.deepEqual(
+    [...left].filter((name) => !elsewhere.test(name)),
+    [],
+  );
+});

@@ -12,7 +12,7 @@ import {
   type SampleServer,
   serveSample,
 } from "../../control/dashboard/testing/sample-server-io.ts";
-import { sized } from "../tiers/run-size.ts";
+import { releaseTest, sized } from "../tiers/run-size.ts";
 import {
   accessibilityFaults,
   countChanges,
@@ -170,7 +170,7 @@ test("a mirror's rate and RPO stay in view when its mode changes", async () => {
   await context.close();
 });
 
-test("no page shifts on a phone, whichever of its lists arrives first", async () => {
+releaseTest("no page shifts on a phone, whichever of its lists arrives first", async () => {
   const { page, context } = await visit(browser, phone);
   const held: Route[] = [];
   const moved: string[] = [];

@@ -24,6 +24,7 @@ import { expireUndoSnapshots, undoCountMax } from "../../tools/proxmox/undo-snap
 import { endiskPath } from "../harness/endisk-io.ts";
 import { runTool, startTool } from "../harness/run-tool-io.ts";
 import { waitFor } from "../harness/wait-io.ts";
+import { releaseTest } from "../tiers/run-size.ts";
 import { Proxmox } from "./proxmox-io.ts";
 
 /** Every method of the plugin that needs no device. test/operators/proxmox.test.ts has the rest. */
@@ -245,7 +246,7 @@ test("a container's backup replaces the snapshot that an earlier one has left", 
   assert.equal(await pve.content("fast.vm-136-disk-0"), "new");
 });
 
-test("20 linked clones are made at once, and outlive their template", async (t) => {
+releaseTest("20 linked clones are made at once, and outlive their template", async (t) => {
   await call("alloc_image fast 140 raw - 33554432");
   await pve.content("fast.vm-140-disk-0", "system");
   for (const _time of [1, 2])

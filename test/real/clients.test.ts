@@ -4,7 +4,7 @@ import { after, before, test } from "node:test";
 import { Initiator } from "../harness/load/initiator-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { qemuIo, run, runTool } from "../harness/run-tool-io.ts";
-import { sized } from "../tiers/run-size.ts";
+import { releaseTest, sized } from "../tiers/run-size.ts";
 
 /** Runs libiscsi's and QEMU's initiators against each portal of a cluster of three bricks. */
 
@@ -168,7 +168,7 @@ test("the bricks' metrics count the SCSI commands that they served", async () =>
 });
 
 // test/sim/projects/limits.test.ts asserts the rate.
-test("a real initiator waits for its limit, and gets no errors", async (t) => {
+releaseTest("a real initiator waits for its limit, and gets no errors", async (t) => {
   const read = async (volume: string) => {
     const load = ["-d", "32", "-s", "4k", "-c", sized({ gate: "400", release: "1500" })];
     const output = await run("qemu-img", "bench", "-f", "raw", ...load, cluster.url(2, volume));
@@ -186,40 +186,43 @@ test("a real initiator waits for its limit, and gets no errors", async (t) => {
   assert.match(await cluster.endisk("volume", "limit", "films", "--iops", "none"), /has no limits/);
 });
 
-test("a real initiator is refused at its project's quota, and can trim its way out", async () => {
-  const set = (...options: string[]) => cluster.endisk("project", "set", "lab", ...options);
-  const io = (command: string) =>
-    runTool("qemu-io", ["-f", "raw", "-d", "unmap", "-c", command, cluster.url(2, "films")]);
-  const isAtQuota = async () => (await cluster.total("endisk_projects_at_quota", portals)) === 3;
-  await cluster.endisk("project", "create", "lab", "--quota", "8MiB");
-  await cluster.endisk("volume", "move", "films", "--project", "lab");
-  assert.equal((await io("write -P 7 0 4M")).code, 0);
-  await cluster.waitFor("the quota", isAtQuota);
-  assert.match(await cluster.endisk("project", "list"), /lab +8MiB of 8MiB/);
-  assert.match((await io("write -P 8 0 4k")).output, /No space left on device/);
-  assert.equal((await io("discard 0 2M")).code, 0);
-  await cluster.waitFor(
-    "space",
-    async () => (await cluster.total("endisk_projects_at_quota", portals)) === 0,
-  );
-  assert.equal((await io("write -P 8 0 4k")).code, 0);
-  const earning = [
-    "--brick",
-    "2",
-    "--brick",
-    "3",
-    "--credit",
-    "0.9",
-    "--bandwidth-per-tib",
-    "1MiB",
-  ];
-  assert.match(await set(...earning, "--iops", "500"), /500 IOPS and 8MiB\/s .*\(bricks 2, 3\)/);
-  const nothing = ["--brick", "--credit", "--bandwidth-per-tib", "--iops"].flatMap((option) => [
-    option,
-    "none",
-  ]);
-  assert.match(await set(...nothing), /of 8MiB .* - +-$/m);
-});
+releaseTest(
+  "a real initiator is refused at its project's quota, and can trim its way out",
+  async () => {
+    const set = (...options: string[]) => cluster.endisk("project", "set", "lab", ...options);
+    const io = (command: string) =>
+      runTool("qemu-io", ["-f", "raw", "-d", "unmap", "-c", command, cluster.url(2, "films")]);
+    const isAtQuota = async () => (await cluster.total("endisk_projects_at_quota", portals)) === 3;
+    await cluster.endisk("project", "create", "lab", "--quota", "8MiB");
+    await cluster.endisk("volume", "move", "films", "--project", "lab");
+    assert.equal((await io("write -P 7 0 4M")).code, 0);
+    await cluster.waitFor("the quota", isAtQuota);
+    assert.match(await cluster.endisk("project", "list"), /lab +8MiB of 8MiB/);
+    assert.match((await io("write -P 8 0 4k")).output, /No space left on device/);
+    assert.equal((await io("discard 0 2M")).code, 0);
+    await cluster.waitFor(
+      "space",
+      async () => (await cluster.total("endisk_projects_at_quota", portals)) === 0,
+    );
+    assert.equal((await io("write -P 8 0 4k")).code, 0);
+    const earning = [
+      "--brick",
+      "2",
+      "--brick",
+      "3",
+      "--credit",
+      "0.9",
+      "--bandwidth-per-tib",
+      "1MiB",
+    ];
+    assert.match(await set(...earning, "--iops", "500"), /500 IOPS and 8MiB\/s .*\(bricks 2, 3\)/);
+    const nothing = ["--brick", "--credit", "--bandwidth-per-tib", "--iops"].flatMap((option) => [
+      option,
+      "none",
+    ]);
+    assert.match(await set(...nothing), /of 8MiB .* - +-$/m);
+  },
+);
 
 test("the data survive a clean stop, and a start with new addresses and moved indexes", async () => {
   assert.equal(await cluster.stop(), 0);

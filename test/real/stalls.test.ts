@@ -10,6 +10,7 @@ import { Initiator } from "../harness/load/initiator-io.ts";
 import { VerifiedLoad } from "../harness/load/verified-load-io.ts";
 import { RealCluster, targetOf } from "../harness/real-cluster-io.ts";
 import { RealSites } from "../harness/real-sites-io.ts";
+import { releaseTest } from "../tiers/run-size.ts";
 
 /** Three stalls in real bricks. The output of `endisk report` alone must name each cause. */
 
@@ -74,34 +75,37 @@ test("a report names a frozen replica, and does not hang on it", async (t) => {
   }
 });
 
-test("a report names a brick that throttles writes, and so does its debug log", async (t) => {
-  const cluster = new RealCluster({ ...small, bricks: 1, upArgs: ["--log-level", "debug"] });
-  t.after(() => cluster.dispose());
-  await cluster.start();
-  // Less space is left than the host has in flight, so a write waits for rounds of GC.
-  // Data that is written twice is shared, so overwriting it releases nothing.
-  for (let pass = 0; pass < 2; pass += 1) await fill(cluster, 228 * MiB);
-  const overwrites = {
-    areaBytes: 228 * MiB,
-    depth: 24,
-    sizesBytes: [MiB],
-    commandsPerSecond: 1000,
-  };
-  const load = await startHost(cluster, overwrites);
-  const cause = /command.slow .*brick 1 \(throttling writes for lack of space\) to store/;
-  try {
-    await cluster.waitForLine(cause);
-  } finally {
-    await load.stop();
-  }
-  t.diagnostic(`the slowest write took ${Math.round(load.report.longestCommandMs)} ms`);
-  assert.equal(load.report.refusals["sense 7/27/07"], undefined);
-  const traces = (await reportOf(cluster))("traces.txt");
-  assert.match(traces, cause);
-  assert.match(traces, /brick 1: space.throttled /);
-});
+releaseTest(
+  "a report names a brick that throttles writes, and so does its debug log",
+  async (t) => {
+    const cluster = new RealCluster({ ...small, bricks: 1, upArgs: ["--log-level", "debug"] });
+    t.after(() => cluster.dispose());
+    await cluster.start();
+    // Less space is left than the host has in flight, so a write waits for rounds of GC.
+    // Data that is written twice is shared, so overwriting it releases nothing.
+    for (let pass = 0; pass < 2; pass += 1) await fill(cluster, 228 * MiB);
+    const overwrites = {
+      areaBytes: 228 * MiB,
+      depth: 24,
+      sizesBytes: [MiB],
+      commandsPerSecond: 1000,
+    };
+    const load = await startHost(cluster, overwrites);
+    const cause = /command.slow .*brick 1 \(throttling writes for lack of space\) to store/;
+    try {
+      await cluster.waitForLine(cause);
+    } finally {
+      await load.stop();
+    }
+    t.diagnostic(`the slowest write took ${Math.round(load.report.longestCommandMs)} ms`);
+    assert.equal(load.report.refusals["sense 7/27/07"], undefined);
+    const traces = (await reportOf(cluster))("traces.txt");
+    assert.match(traces, cause);
+    assert.match(traces, /brick 1: space.throttled /);
+  },
+);
 
-test("a report names the mirror whose link is dead", async (t) => {
+releaseTest("a report names the mirror whose link is dead", async (t) => {
   const sites = new RealSites({ ...small, bricks: 1, delayMs: 1, lossChance: 0 });
   const { bern, link } = sites;
   t.after(() => sites.dispose());

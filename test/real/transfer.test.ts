@@ -20,7 +20,7 @@ import type { TransferDeps } from "../../tools/endisk/transfer/transfer-io.ts";
 import { endiskPath } from "../harness/endisk-io.ts";
 import { RealCluster } from "../harness/real-cluster-io.ts";
 import { qemuIo, run, startTool } from "../harness/run-tool-io.ts";
-import { isRelease } from "../tiers/run-size.ts";
+import { isRelease, releaseTest } from "../tiers/run-size.ts";
 
 /** Imports and exports with the real `qemu-img`. Most calls skip the start of a new process. */
 
@@ -109,7 +109,7 @@ test("an image goes in and out, and stays identical and sparse", async () => {
   assert.deepEqual(await temporaries(), []);
 });
 
-test("an OVA becomes a volume for each disk, or none at all", async () => {
+releaseTest("an OVA becomes a volume for each disk, or none at all", async () => {
   await importAs("streamed", "source.raw");
   const stream = ["--format", "vmdk-stream", "--data", cluster.data];
   const said = await run(endiskPath, "volume", "export", "streamed", at("s.vmdk"), ...stream);
@@ -135,7 +135,7 @@ test("an OVA becomes a volume for each disk, or none at all", async () => {
   assert.equal(second.sizeBytes, MiB);
 });
 
-test("the guide's commands come from VMware, and go to vSphere and Azure", async () => {
+releaseTest("the guide's commands come from VMware, and go to vSphere and Azure", async () => {
   const guide = fs.readFileSync(new URL("../../docs/guides/import-export.md", import.meta.url));
   const [ova, ...exports] = String(guide).match(/(?<=^endisk ).*?(?:\.ova|--format \S+)/gm)!;
   const runLine = (line: string) =>
@@ -355,8 +355,9 @@ test("an import whose brick stays down gives up, and cleans up at another brick"
   assert.deepEqual(await temporaries(), []);
 });
 
-if (isRelease) {
-  test("an import that fills the cluster says so and removes its volume, also with a brick down", async (t) => {
+releaseTest(
+  "an import that fills the cluster says so and removes its volume, also with a brick down",
+  async (t) => {
     const small = new RealCluster({ bricks: 3, restart: false, capacity: "256MiB" });
     t.after(() => small.dispose());
     await small.start();
@@ -374,5 +375,5 @@ if (isRelease) {
     assert.match(notes.join(), /takes 512MiB.*may not fit/);
     const { items } = await small.callApi("GET /v1/volumes");
     assert.ok(!items.some(({ name }) => /large/.test(name)));
-  });
-}
+  },
+);

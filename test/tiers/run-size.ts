@@ -1,3 +1,5 @@
+import { test } from "node:test";
+
 const size = process.env.ENDISK_TEST_SIZE || "gate";
 if (!/^(gate|release|[1-9]\d*)$/.test(size)) {
   throw new Error(`ENDISK_TEST_SIZE must be gate, release or a number, not "${size}"`);
@@ -14,5 +16,12 @@ export function sized<Size>(sizes: { readonly gate: Size; readonly release: Size
   return size === "gate" ? sizes.gate : sizes.release;
 }
 
-/** For a long test that needs the fixture of a file of the gate. */
 export const isRelease = sized({ gate: false, release: true });
+
+/**
+ * Declares a test that the gate leaves out, in a file whose fixture it needs. Use it for slow tests
+ * of speed, balance or reporting, and not for those of lost data or access.
+ */
+export function releaseTest(name: string, body: test.TestFn): void {
+  if (isRelease) void test(name, body);
+}

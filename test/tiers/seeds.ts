@@ -29,11 +29,11 @@ export const furtherSeeds: readonly SimRun[] = [
   { ...shortRun, dials: "none", seed: 1, bricks: 3, also: ["blackout"] },
   { ...shortRun, dials: "none", seed: 104, bricks: 3, also: ["links"] },
   { ...shortRun, seed: 80_666, bricks: 4, smallBatches: true },
-  { ...shortRun, seed: 9_300_010, bricks: 6, also: ["codes", "projects"] },
 ];
 
 /** The seeds that only `npm run test:release` runs. */
 export const releaseSeeds: readonly SimRun[] = [
+  { ...shortRun, seed: 9_300_010, bricks: 6, also: ["codes", "projects"] },
   { ...shortRun, seed: 7_100_005, bricks: 7, also: ["codes"] },
   ...runsOf({ dials: "all" }, { 4: [1, 7001], 5: [2] }),
   ...runsOf({ dials: "none" }, { 3: [555], 4: [987_655], 5: [24_242, 127_854_567] }),

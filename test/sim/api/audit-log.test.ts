@@ -4,6 +4,7 @@ import { MiB } from "../../../brick/sizes.ts";
 import { AuditFiles, auditRetentionMs, shareBytesMax } from "../../../control/audit/audit-files.ts";
 import { encodeAuditFile, fileNameText } from "../../../control/audit/audit-format.ts";
 import { type AuditDraft, gatherMs } from "../../../control/audit/audit-repeats.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
 const change = { role: "admin", action: "POST /v1/volumes", outcome: "ok" } as const;
@@ -97,7 +98,7 @@ test("pages merge all bricks and roles by time, in both directions", async () =>
   assert.deepEqual(await names(1, { since: (await read(1)).items[20]!.at }), all.slice(20));
 });
 
-test("repeats are counted in one more entry", async () => {
+releaseTest("repeats are counted in one more entry", async () => {
   const { world, record, read } = await begin(1);
   for (let at = 0; at < 600; at += 1) await record(1, "ada", { role: "viewer" });
   await world.runFor(gatherMs);

@@ -10,7 +10,7 @@ import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { awaitsConversion } from "../../../brick/volume/restore/volume-restore.ts";
 import type { RouteName } from "../../../control/api/client/api-call.ts";
 import { routes } from "../../../control/api/http/routes.ts";
-import { isRelease } from "../../tiers/run-size.ts";
+import { isRelease, releaseTest } from "../../tiers/run-size.ts";
 import { pause } from "../engine/scene.ts";
 import { volumeName as name, SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
@@ -163,33 +163,36 @@ test("a restore counts what other restores have yet to fetch, unless it is force
   assert.ok((await cluster.api(restore, { ...packed, encrypt: false })).compress);
 });
 
-test("a restore that fits only coded waits for its conversion, and fills no brick", async () => {
-  const { cluster, addBackup } = await withRepository(200, {
-    rewriteOptions: { coldAfterMs: 60_000 },
-  });
-  await cluster.run(2000);
-  const bricks = () => Object.values(cluster.state.bricks);
-  const dataBytes = Math.ceil((3 * freeBytesOf(bricks()[0]!)) / 2 / MiB + 1) * MiB;
-  // The grains lie apart, so that the fetches in flight are small for these bricks.
-  const from = addBackup(large, randomGrains(dataBytes), 16 * dataBytes, 16);
-  await cluster.api(restore, { ...from, as: "coded", code: "2+1" });
-  const neverFullUntil = (holds: () => boolean) =>
-    cluster.poll(() => {
-      assert.ok(
-        bricks().every(({ full }) => !full),
-        "a brick is full",
-      );
-      return holds();
-    }, 600_000);
-  const coded = () => cluster.state.volumes.coded!;
-  await neverFullUntil(() => awaitsConversion(cluster.state, coded()));
-  const earlier = coded().restore;
-  await neverFullUntil(() => coded().restore !== earlier);
-  const { jobs, health } = await cluster.api("GET /v1/status");
-  assert.match(JSON.stringify(jobs), /waits until its data are coded/);
-  assert.doesNotMatch(JSON.stringify(health), /restore_stuck/);
-  if (isRelease) await neverFullUntil(() => coded().restore === undefined);
-});
+releaseTest(
+  "a restore that fits only coded waits for its conversion, and fills no brick",
+  async () => {
+    const { cluster, addBackup } = await withRepository(200, {
+      rewriteOptions: { coldAfterMs: 60_000 },
+    });
+    await cluster.run(2000);
+    const bricks = () => Object.values(cluster.state.bricks);
+    const dataBytes = Math.ceil((3 * freeBytesOf(bricks()[0]!)) / 2 / MiB + 1) * MiB;
+    // The grains lie apart, so that the fetches in flight are small for these bricks.
+    const from = addBackup(large, randomGrains(dataBytes), 16 * dataBytes, 16);
+    await cluster.api(restore, { ...from, as: "coded", code: "2+1" });
+    const neverFullUntil = (holds: () => boolean) =>
+      cluster.poll(() => {
+        assert.ok(
+          bricks().every(({ full }) => !full),
+          "a brick is full",
+        );
+        return holds();
+      }, 600_000);
+    const coded = () => cluster.state.volumes.coded!;
+    await neverFullUntil(() => awaitsConversion(cluster.state, coded()));
+    const earlier = coded().restore;
+    await neverFullUntil(() => coded().restore !== earlier);
+    const { jobs, health } = await cluster.api("GET /v1/status");
+    assert.match(JSON.stringify(jobs), /waits until its data are coded/);
+    assert.doesNotMatch(JSON.stringify(health), /restore_stuck/);
+    if (isRelease) await neverFullUntil(() => coded().restore === undefined);
+  },
+);
 
 test("a second copy or a restore is refused if only one machine has the space for it", async () => {
   const capacitiesBytes = [64, 64, 10, 10].map((size) => size * MiB);

@@ -8,7 +8,7 @@ import { Prng } from "../../../brick/platform/prng.ts";
 import { MiB } from "../../../brick/sizes.ts";
 import { planFragmentRepairs } from "../../../brick/upkeep/repair/fragment-plan.ts";
 import type { RepairTask } from "../../../brick/upkeep/repair/repair-plan.ts";
-import { isRelease } from "../../tiers/run-size.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { missingOnPin, shortOfCopies } from "../engine/copies.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 import { watchLeases } from "../testing/leases.ts";
@@ -90,22 +90,20 @@ test("a brick whose disk hangs is bypassed, then counts as down, and returns", a
   }
 });
 
-if (isRelease) {
-  test("latency is normal again although a disk stays slow", async () => {
-    for (const role of roles) {
-      const { cluster, victim, portal } = await sceneFor(role);
-      await cluster.disk.write(MiB, MiB, { through: portal });
-      cluster.sicken(victim, slowMs, 26_000);
-      assert.ok((await useFor(cluster, portal, 20_000)) > 2 * slowMs);
-      const sinceMs = cluster.world.clock.nowMs;
-      await cluster.disk.verifyRange(MiB, MiB, { through: portal });
-      assertBelow(cluster.world.clock.nowMs - sinceMs, 20, `a read of older data, ${role}`);
-      for (const through of [portal, victim])
-        assertBelow(await useFor(cluster, through, 2000), 20, role);
-      await assertReturns(cluster, victim);
-    }
-  });
-}
+releaseTest("latency is normal again although a disk stays slow", async () => {
+  for (const role of roles) {
+    const { cluster, victim, portal } = await sceneFor(role);
+    await cluster.disk.write(MiB, MiB, { through: portal });
+    cluster.sicken(victim, slowMs, 26_000);
+    assert.ok((await useFor(cluster, portal, 20_000)) > 2 * slowMs);
+    const sinceMs = cluster.world.clock.nowMs;
+    await cluster.disk.verifyRange(MiB, MiB, { through: portal });
+    assertBelow(cluster.world.clock.nowMs - sinceMs, 20, `a read of older data, ${role}`);
+    for (const through of [portal, victim])
+      assertBelow(await useFor(cluster, through, 2000), 20, role);
+    await assertReturns(cluster, victim);
+  }
+});
 
 test("a slow pinned brick is bypassed, and catches up when it is well", async () => {
   const { cluster, victim, portal } = await sceneFor("replica");

@@ -4,7 +4,7 @@ import type { BrickNumber } from "../../../brick/sizes.ts";
 import { askActivity } from "../../../control/node/activity.ts";
 import type { BrickNode } from "../../../control/node/brick-node.ts";
 import { redirectBrick } from "../../../control/state/hosts/access.ts";
-import { isRelease, sized } from "../../tiers/run-size.ts";
+import { releaseTest, sized } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 
 const minuteMs = 60_000;
@@ -39,36 +39,37 @@ async function sceneWith(count: number, hosts: Host[], options: SimClusterOption
   return { cluster, moves, counts };
 }
 
-test("30 volumes spread again after each brick has restarted, and no data are copied", async () => {
-  const { cluster, moves, counts } = await sceneWith(30, [{ portals: [1, 2, 3] }]);
-  for (const brick of cluster.bricks) {
-    await cluster.stop(brick);
-    assert.deepEqual(counts().toSorted(), [0, 15, 15]);
-    await cluster.bringBack(brick);
-  }
-  moves.length = 0;
-  await cluster.run(5 * minuteMs);
-  assert.deepEqual([counts(), moves.length], [[10, 10, 10], 10]);
-  assert.ok(
-    moves.every((atMs, at) => at === 0 || atMs - moves[at - 1]! > 2000),
-    "one at a time",
-  );
-  for (const disk of cluster.disks.values()) await disk.verify();
-  assert.equal(cluster.copiedBytes, 0);
-});
-
-if (isRelease) {
-  test("a cluster with steady hosts makes no move", async () => {
-    const { cluster, moves, counts } = await sceneWith(4, [{ portals: [1, 2, 3] }]);
-    await cluster.run(3 * minuteMs);
-    assert.deepEqual([counts(), moves.length], [[2, 1, 1], 2]);
-    for (let minutes = 0; minutes < sized({ gate: 35, release: 24 * 60 }); minutes += 1) {
-      await cluster.disk.write(0, 4096);
-      await cluster.run(minuteMs);
+releaseTest(
+  "30 volumes spread again after each brick has restarted, and no data are copied",
+  async () => {
+    const { cluster, moves, counts } = await sceneWith(30, [{ portals: [1, 2, 3] }]);
+    for (const brick of cluster.bricks) {
+      await cluster.stop(brick);
+      assert.deepEqual(counts().toSorted(), [0, 15, 15]);
+      await cluster.bringBack(brick);
     }
-    assert.equal(moves.length, 2);
-  });
-}
+    moves.length = 0;
+    await cluster.run(5 * minuteMs);
+    assert.deepEqual([counts(), moves.length], [[10, 10, 10], 10]);
+    assert.ok(
+      moves.every((atMs, at) => at === 0 || atMs - moves[at - 1]! > 2000),
+      "one at a time",
+    );
+    for (const disk of cluster.disks.values()) await disk.verify();
+    assert.equal(cluster.copiedBytes, 0);
+  },
+);
+
+releaseTest("a cluster with steady hosts makes no move", async () => {
+  const { cluster, moves, counts } = await sceneWith(4, [{ portals: [1, 2, 3] }]);
+  await cluster.run(3 * minuteMs);
+  assert.deepEqual([counts(), moves.length], [[2, 1, 1], 2]);
+  for (let minutes = 0; minutes < sized({ gate: 35, release: 24 * 60 }); minutes += 1) {
+    await cluster.disk.write(0, 4096);
+    await cluster.run(minuteMs);
+  }
+  assert.equal(moves.length, 2);
+});
 
 test("a volume follows its only host, or the only portal of its hosts", async () => {
   const all = [1, 2, 3];
@@ -84,8 +85,9 @@ test("a volume follows its only host, or the only portal of its hosts", async ()
   }
 });
 
-if (isRelease) {
-  test("a volume does not go back and forth with its host, nor against the host's wish", async () => {
+releaseTest(
+  "a volume does not go back and forth with its host, nor against the host's wish",
+  async () => {
     const host = { portals: [1] };
     const { cluster, moves } = await sceneWith(1, [host]);
     const visit = async (portals: number[], forMs: number) => {
@@ -101,22 +103,25 @@ if (isRelease) {
     await cluster.world.complete(cluster.volumeAt(2)!.moveTo(3));
     await cluster.run(30 * minuteMs);
     assert.equal(cluster.volumeHolder(volumeName), 3);
-  });
-}
+  },
+);
 
-test("a drain shares its volumes out, and they spread to a new brick unless that is off", async () => {
-  const { cluster, counts } = await sceneWith(6, []);
-  await cluster.join({ witness: true });
-  await cluster.submit({ type: "setSettings", balanceVolumes: false });
-  await cluster.submit({ type: "drainBrick", number: 1, drain: true });
-  await cluster.run(1000);
-  await cluster.join();
-  await cluster.run(2 * minuteMs);
-  assert.deepEqual(counts(), [0, 3, 3, 0, 0]);
-  await cluster.submit({ type: "setSettings", balanceVolumes: true });
-  await cluster.run(2 * minuteMs);
-  assert.deepEqual(counts(), [0, 2, 2, 0, 2]);
-});
+releaseTest(
+  "a drain shares its volumes out, and they spread to a new brick unless that is off",
+  async () => {
+    const { cluster, counts } = await sceneWith(6, []);
+    await cluster.join({ witness: true });
+    await cluster.submit({ type: "setSettings", balanceVolumes: false });
+    await cluster.submit({ type: "drainBrick", number: 1, drain: true });
+    await cluster.run(1000);
+    await cluster.join();
+    await cluster.run(2 * minuteMs);
+    assert.deepEqual(counts(), [0, 3, 3, 0, 0]);
+    await cluster.submit({ type: "setSettings", balanceVolumes: true });
+    await cluster.run(2 * minuteMs);
+    assert.deepEqual(counts(), [0, 2, 2, 0, 2]);
+  },
+);
 
 test("a drain sends each host and its volumes to the same brick, in one move", async () => {
   const { cluster, moves, counts } = await sceneWith(8, []);
@@ -136,28 +141,34 @@ test("a drain sends each host and its volumes to the same brick, in one move", a
   assert.ok(counts()[0] === 0 && counts()[1]! > 0 && counts()[2]! > 0, `${counts()}`);
 });
 
-test("a slow brick keeps a volume whose host has no other path, and gets none back soon", async () => {
-  const cases: [Host, number][] = [
-    [{ portals: [1] }, 0],
-    [{ portals: [1, 2, 3], on: 1 }, 1],
-  ];
-  for (const [host, moveCount] of cases) {
-    const { cluster, moves } = await sceneWith(1, [host]);
-    cluster.sicken(1, 250, 2 * minuteMs);
-    await cluster.until(() => cluster.state.bricks[1]!.isBypassed === true);
-    await cluster.run(5 * minuteMs);
-    assert.deepEqual([moves.length, cluster.state.bricks[1]!.impairment], [moveCount, undefined]);
-  }
-});
+releaseTest(
+  "a slow brick keeps a volume whose host has no other path, and gets none back soon",
+  async () => {
+    const cases: [Host, number][] = [
+      [{ portals: [1] }, 0],
+      [{ portals: [1, 2, 3], on: 1 }, 1],
+    ];
+    for (const [host, moveCount] of cases) {
+      const { cluster, moves } = await sceneWith(1, [host]);
+      cluster.sicken(1, 250, 2 * minuteMs);
+      await cluster.until(() => cluster.state.bricks[1]!.isBypassed === true);
+      await cluster.run(5 * minuteMs);
+      assert.deepEqual([moves.length, cluster.state.bricks[1]!.impairment], [moveCount, undefined]);
+    }
+  },
+);
 
-test("a host that takes its volumes back at once keeps no other volume waiting", async () => {
-  const { cluster, moves } = await sceneWith(25, [{ portals: [2] }]);
-  cluster.world.traces.on("attachment.moving", { to: 2 }, ({ fields }) => {
-    cluster.world.after(500, () => void cluster.volumeAt(2, String(fields.volume))!.moveTo(1));
-  });
-  await cluster.run(4 * minuteMs);
-  assert.equal(moves.length, 2 * 25);
-});
+releaseTest(
+  "a host that takes its volumes back at once keeps no other volume waiting",
+  async () => {
+    const { cluster, moves } = await sceneWith(25, [{ portals: [2] }]);
+    cluster.world.traces.on("attachment.moving", { to: 2 }, ({ fields }) => {
+      cluster.world.after(500, () => void cluster.volumeAt(2, String(fields.volume))!.moveTo(1));
+    });
+    await cluster.run(4 * minuteMs);
+    assert.equal(moves.length, 2 * 25);
+  },
+);
 
 test("thousands of sessions crash no brick, and only a cut list of hosts stops moves", async () => {
   for (const hostCount of [1, 4000]) {

@@ -19,7 +19,7 @@ import { eventsMax } from "../../../control/state/events.ts";
 import { limits } from "../../../control/state/limits/limits.ts";
 import { identityFault } from "../../../control/state/mirrors/mirror-commands.ts";
 import { checkState } from "../../../control/state/testing/check-state.ts";
-import { sized } from "../../tiers/run-size.ts";
+import { releaseTest, sized } from "../../tiers/run-size.ts";
 import { MirrorScene, small } from "./testing/mirror-scene.ts";
 import { type SimSite, TwoSites } from "./testing/two-sites.ts";
 
@@ -182,7 +182,7 @@ test("a site writes nothing to a volume after its mirror was deleted", async () 
   assert.ok((await oslo.read("db", 0, 512)).equals(ours));
 });
 
-test("a site cannot push the cluster's own events out of the log", async () => {
+releaseTest("a site cannot push the cluster's own events out of the log", async () => {
   const { sites, bern, oslo } = await begin();
   // Each volume that is created makes an event.
   for (let count = 0; 64 * count < eventsMax; count += 1) {

@@ -6,6 +6,7 @@ import { noLineage } from "../../../brick/store/lineage.ts";
 import { decodeReport, encodeReport, judge } from "../../../control/membership/sighting.ts";
 import { askStats } from "../../../control/node/brick-stats.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { cloneMachine, copyDisk, startClone } from "../engine/older-copies.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { eventTexts } from "../testing/status.ts";
@@ -29,32 +30,35 @@ function isAnswered(cluster: SimCluster, from: BrickNumber, to: BrickNumber): Pr
   return cluster.world.complete(askStats(cluster.node(from).calls, to).then(Boolean));
 }
 
-test("in a large cluster, an unused link that breaks is reported and gets a detour", async () => {
-  const { cluster, one, other } = await withTwoIdle();
-  const { network } = cluster.world;
-  network.set(one, other, { cut: true });
-  await cluster.run((bricks / 2) * 1000 + linkReportMsMax);
-  const ends = `bricks ${one} and ${other}`;
-  assert.deepEqual(eventTexts(cluster, "link_broken"), [`${ends} cannot reach each other`]);
-  assert.ok(await isAnswered(cluster, one, other));
-  assert.ok(await isAnswered(cluster, other, one));
-  cluster.heal();
-  await cluster.run(5000);
-  assert.deepEqual(eventTexts(cluster, "link_restored"), [`${ends} reach each other again`]);
+releaseTest(
+  "in a large cluster, an unused link that breaks is reported and gets a detour",
+  async () => {
+    const { cluster, one, other } = await withTwoIdle();
+    const { network } = cluster.world;
+    network.set(one, other, { cut: true });
+    await cluster.run((bricks / 2) * 1000 + linkReportMsMax);
+    const ends = `bricks ${one} and ${other}`;
+    assert.deepEqual(eventTexts(cluster, "link_broken"), [`${ends} cannot reach each other`]);
+    assert.ok(await isAnswered(cluster, one, other));
+    assert.ok(await isAnswered(cluster, other, one));
+    cluster.heal();
+    await cluster.run(5000);
+    assert.deepEqual(eventTexts(cluster, "link_restored"), [`${ends} reach each other again`]);
 
-  // Few bricks reach both ends, and the leader is not among them.
-  const far = cluster.bricks.filter((brick) => brick !== other && brick % 4 !== 0);
-  await cluster.disk.writeText(other, 0, "before");
-  network.partition([one], [other]);
-  network.partition(
-    [other],
-    far.filter((brick) => brick !== cluster.raftLeader),
-  );
-  network.partition([one], [cluster.raftLeader]);
-  await cluster.run(10_000);
-  assert.equal(await cluster.disk.readText(one, 0), "before");
-  assert.ok(cluster.isLeased(one));
-});
+    // Few bricks reach both ends, and the leader is not among them.
+    const far = cluster.bricks.filter((brick) => brick !== other && brick % 4 !== 0);
+    await cluster.disk.writeText(other, 0, "before");
+    network.partition([one], [other]);
+    network.partition(
+      [other],
+      far.filter((brick) => brick !== cluster.raftLeader),
+    );
+    network.partition([one], [cluster.raftLeader]);
+    await cluster.run(10_000);
+    assert.equal(await cluster.disk.readText(one, 0), "before");
+    assert.ok(cluster.isLeased(one));
+  },
+);
 
 test("in a large cluster, a brick reports to the voters and to the peers that it serves", async () => {
   const { cluster, voters, one, other } = await withTwoIdle();

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { hostsShare, isAnyBrickTight } from "../../../brick/cluster/space/brick-space.ts";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { readExtents } from "../engine/code-watch.ts";
 import { shortOfCopies } from "../engine/copies.ts";
 import { volumeName as name, SimCluster } from "../sim-cluster.ts";
@@ -128,7 +129,7 @@ test("a pinned brick keeps space for hosts although its reports lag", async () =
   assert.ok(freeShare() > hostsShare / 4, `${freeShare()}`);
 });
 
-test("the way back from a code leaves hosts their space, and can be given up", async () => {
+releaseTest("the way back from a code leaves hosts their space, and can be given up", async () => {
   const { cluster, other } = await startFilled(3);
   cluster.disks.delete(other.name);
   await protect(cluster, { dataFragments: 2 });

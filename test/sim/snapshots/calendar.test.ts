@@ -5,6 +5,7 @@ import {
   MemoryWorker,
 } from "../../../brick/backup/worker/testing/memory-worker.ts";
 import { grainBytes, MiB, TiB } from "../../../brick/sizes.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { pause } from "../engine/scene.ts";
 import { SimCluster, volumeName } from "../sim-cluster.ts";
 
@@ -92,7 +93,7 @@ test("a cluster that was off for three nights makes up for them once", async () 
   await expect(["06-04T09:00"], "06-05T00:30");
 });
 
-test("a night has one run if the leader dies before, within or after it", async () => {
+releaseTest("a night has one run if the leader dies before, within or after it", async () => {
   const { cluster, visit } = await startNightly(3, "2027-06-01");
   const isTaking = () => Object.keys(cluster.state.pendingSnapshots).length > 0;
   const isDone = (count: number) =>

@@ -11,7 +11,7 @@ import { Gc } from "../../../brick/upkeep/gc/gc.ts";
 import { UnreadRecords } from "../../../brick/upkeep/gc/unread-records.ts";
 import { projectBytes } from "../../../control/node/project-space.ts";
 import { originsMax } from "../../../control/state/snapshots/clone-commands.ts";
-import { askedCount, sized } from "../../tiers/run-size.ts";
+import { askedCount, releaseTest, sized } from "../../tiers/run-size.ts";
 import { pause } from "../engine/scene.ts";
 import { seedDefault } from "../engine/sim-bricks.ts";
 import { volumeName } from "../sim-cluster.ts";
@@ -213,42 +213,48 @@ test("a backup reads on through a flattening, and finds no more changes because 
   assert.deepEqual(await look(chain.open(node, newer, older.id)!), states);
 });
 
-test("a half-merged branch follows a drain and a raise of copies, and is counted once", async (t) => {
-  const chain = await CloneChain.begin({ bricks: 4, gcEveryMs });
-  const { cluster } = chain;
-  const held = t.mock.method(Gc.prototype, "isMarking", ({ shard }: Replica) => shard === 1);
-  await chain.run(lengthen(chain, flattenFromCount));
-  await destroyAncestors(chain);
-  await cluster.until(() => chain.state.flattenings?.[0]?.shardsLeft.length === 1);
-  const name = chain.tip;
-  await cluster.submit({ type: "protectVolume", name, copies: 3 });
-  await chain.run(chain.call((api) => api("POST /v1/bricks/{number}/drain", { number: 1 })));
-  await cluster.until(() => {
-    const { bricks, volumes } = chain.state;
-    return !bricks[1]!.moving && volumes[name]!.copiesMade === undefined;
-  }, 120_000);
-  const holders = recordsOf(chain).flatMap(({ value }) => value.extents.map((it) => it.holders));
-  assert.deepEqual(new Set(holders.map((bricks) => bricks.toSorted().join())), new Set(["2,3,4"]));
-  held.mock.restore();
-  await collectGarbage(chain);
-  await chain.run(chain.verify());
-  // Space is counted once a minute.
-  await cluster.run(61_000);
-  const dataBytes = chain.grains.length * grainBytes;
-  const shown = await chain.run(apiAt(cluster.node(2))("GET /v1/volumes/{name}", { name }));
-  assert.equal(shown.ok && shown.value.usedBytes, dataBytes);
-  const owned = {
-    ...chain.state,
-    volumes: { [name]: { ...chain.state.volumes[name]!, project: "p" } },
-  };
-  const charged = [...cluster.nodes.values()].map(
-    ({ map, gc }) => projectBytes(owned, map.mappedBytes(), gc.pastSpace().branches)[0]![1],
-  );
-  assert.equal(
-    charged.reduce((sum, bytes) => sum + bytes),
-    3 * dataBytes,
-  );
-});
+releaseTest(
+  "a half-merged branch follows a drain and a raise of copies, and is counted once",
+  async (t) => {
+    const chain = await CloneChain.begin({ bricks: 4, gcEveryMs });
+    const { cluster } = chain;
+    const held = t.mock.method(Gc.prototype, "isMarking", ({ shard }: Replica) => shard === 1);
+    await chain.run(lengthen(chain, flattenFromCount));
+    await destroyAncestors(chain);
+    await cluster.until(() => chain.state.flattenings?.[0]?.shardsLeft.length === 1);
+    const name = chain.tip;
+    await cluster.submit({ type: "protectVolume", name, copies: 3 });
+    await chain.run(chain.call((api) => api("POST /v1/bricks/{number}/drain", { number: 1 })));
+    await cluster.until(() => {
+      const { bricks, volumes } = chain.state;
+      return !bricks[1]!.moving && volumes[name]!.copiesMade === undefined;
+    }, 120_000);
+    const holders = recordsOf(chain).flatMap(({ value }) => value.extents.map((it) => it.holders));
+    assert.deepEqual(
+      new Set(holders.map((bricks) => bricks.toSorted().join())),
+      new Set(["2,3,4"]),
+    );
+    held.mock.restore();
+    await collectGarbage(chain);
+    await chain.run(chain.verify());
+    // Space is counted once a minute.
+    await cluster.run(61_000);
+    const dataBytes = chain.grains.length * grainBytes;
+    const shown = await chain.run(apiAt(cluster.node(2))("GET /v1/volumes/{name}", { name }));
+    assert.equal(shown.ok && shown.value.usedBytes, dataBytes);
+    const owned = {
+      ...chain.state,
+      volumes: { [name]: { ...chain.state.volumes[name]!, project: "p" } },
+    };
+    const charged = [...cluster.nodes.values()].map(
+      ({ map, gc }) => projectBytes(owned, map.mappedBytes(), gc.pastSpace().branches)[0]![1],
+    );
+    assert.equal(
+      charged.reduce((sum, bytes) => sum + bytes),
+      3 * dataBytes,
+    );
+  },
+);
 
 test("nothing is merged in a shard during its pass of marks", async (t) => {
   const chain = await CloneChain.begin({ gcEveryMs, shardCount: 1 });

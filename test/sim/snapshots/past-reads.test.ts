@@ -8,6 +8,7 @@ import { grainBytes, MiB, sectorBytes, TiB } from "../../../brick/sizes.ts";
 import { ChunkReader } from "../../../brick/volume/chunks/chunk-reader.ts";
 import type { SnapshotReader } from "../../../brick/volume/snapshot/snapshot-reader.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { keepDoing, patiently, pause, workUntil } from "../engine/scene.ts";
 import { SimCluster, someSeeds, volumeName } from "../sim-cluster.ts";
 import { apiAt } from "../testing/sim-api.ts";
@@ -242,49 +243,54 @@ test("a snapshot read fails its final check if the snapshot was deleted meanwhil
   assert.equal(cluster.node(3).volumes.openSnapshot(choice), null);
 });
 
-test("the data and changes of a nearly empty 1 TiB volume are found with few requests", async () => {
-  const cluster = await create(7, TiB);
-  const { world } = cluster;
-  const grainCount = TiB / grainBytes;
-  const writeRound = async (round: number, written: readonly number[]) => {
-    for (const grain of written) {
-      const volume = cluster.volumeAt(1)!;
-      await world.complete(volume.write(grain * grainBytes, [Buffer.alloc(4096, round)]));
-    }
-    return takeSnapshot(cluster, round);
-  };
-  const rounds = [
-    [0, 127, 128, 1023, 1024, 3_000_000, 3_000_200, grainCount - 1],
-    [1023, 2 ** 20, 9_000_000],
-  ];
-  const ids = [await writeRound(1, rounds[0]!), await writeRound(2, rounds[1]!)];
-  let requestCount = 0;
-  world.network.filter = (_from, _to, { type, reply }) => {
-    if (type === messageType.mapChanges && !reply) requestCount += 1;
-    return true;
-  };
-  for (const [round, snapshot] of ids.entries()) {
-    const choice = { snapshot, volume: volumeUuid, older: ids[round - 1] ?? "" };
-    for (const { volumes } of cluster.nodes.values()) {
-      const reader = volumes.openSnapshot(choice)!;
-      const changed: number[] = [];
-      for (let first = 0; first < grainCount; first += grainsPerShardRun) {
-        const states = await world.complete(reader.look(first, grainsPerShardRun));
-        if (!states.includes(grainState.changed)) continue;
-        for (const [at, state] of states.entries()) {
-          if (state === grainState.changed) changed.push(first + at);
-        }
+releaseTest(
+  "the data and changes of a nearly empty 1 TiB volume are found with few requests",
+  async () => {
+    const cluster = await create(7, TiB);
+    const { world } = cluster;
+    const grainCount = TiB / grainBytes;
+    const writeRound = async (round: number, written: readonly number[]) => {
+      for (const grain of written) {
+        const volume = cluster.volumeAt(1)!;
+        await world.complete(volume.write(grain * grainBytes, [Buffer.alloc(4096, round)]));
       }
-      assert.deepEqual(changed, rounds[round]);
+      return takeSnapshot(cluster, round);
+    };
+    const rounds = [
+      [0, 127, 128, 1023, 1024, 3_000_000, 3_000_200, grainCount - 1],
+      [1023, 2 ** 20, 9_000_000],
+    ];
+    const ids = [await writeRound(1, rounds[0]!), await writeRound(2, rounds[1]!)];
+    let requestCount = 0;
+    world.network.filter = (_from, _to, { type, reply }) => {
+      if (type === messageType.mapChanges && !reply) requestCount += 1;
+      return true;
+    };
+    for (const [round, snapshot] of ids.entries()) {
+      const choice = { snapshot, volume: volumeUuid, older: ids[round - 1] ?? "" };
+      for (const { volumes } of cluster.nodes.values()) {
+        const reader = volumes.openSnapshot(choice)!;
+        const changed: number[] = [];
+        for (let first = 0; first < grainCount; first += grainsPerShardRun) {
+          const states = await world.complete(reader.look(first, grainsPerShardRun));
+          if (!states.includes(grainState.changed)) continue;
+          for (const [at, state] of states.entries()) {
+            if (state === grainState.changed) changed.push(first + at);
+          }
+        }
+        assert.deepEqual(changed, rounds[round]);
+      }
     }
-  }
-  assert.ok(requestCount > 0 && requestCount < 500, `${requestCount} requests`);
-  const choice = { snapshot: ids[1]!, volume: volumeUuid, older: ids[0]! };
-  const reader = cluster.node(1).volumes.openSnapshot(choice)!;
-  const look = async (isFull: boolean) => [...(await world.complete(reader.look(1024, 2, isFull)))];
-  assert.deepEqual(await look(false), [grainState.same, grainState.same]);
-  assert.deepEqual(await look(true), [grainState.changed, grainState.empty]);
-});
+    assert.ok(requestCount > 0 && requestCount < 500, `${requestCount} requests`);
+    const choice = { snapshot: ids[1]!, volume: volumeUuid, older: ids[0]! };
+    const reader = cluster.node(1).volumes.openSnapshot(choice)!;
+    const look = async (isFull: boolean) => [
+      ...(await world.complete(reader.look(1024, 2, isFull))),
+    ];
+    assert.deepEqual(await look(false), [grainState.same, grainState.same]);
+    assert.deepEqual(await look(true), [grainState.changed, grainState.empty]);
+  },
+);
 
 test("a walk passes empty and unchanged TiB in few steps, also after a brick's restart", async () => {
   const cluster = await create(7, 20 * TiB + MiB);

@@ -4,6 +4,7 @@ import { grainState } from "../../../brick/cluster/snapshot-source.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { grainBytes, MiB, sectorBytes, sectorsPerGrain } from "../../../brick/sizes.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { type SimCluster, volumeName } from "../sim-cluster.ts";
 import { startSmall } from "../testing/filling-host.ts";
 
@@ -31,25 +32,31 @@ async function startFilled(grains = grainCount, compactAfterMs = 4000) {
   return { cluster, host, overwrite };
 }
 
-test("debt is paid down to its budget at once, without a round of marks, and then work ends", async () => {
-  const { cluster, host, overwrite } = await startFilled(768, 3_600_000);
-  await cluster.run(5000);
-  const { gcEpoch } = cluster.state;
-  await overwrite(8);
-  await cluster.run(3000);
-  const budgetBytes = (3 * 96 * MiB) / 8;
-  assert.ok(
-    debtOf(cluster) <= budgetBytes && debtOf(cluster) > budgetBytes / 2,
-    `${debtOf(cluster)}`,
-  );
-  const extraBytes = storedBytes(cluster) - 2 * 768 * grainBytes;
-  assert.ok(Math.abs(extraBytes / debtOf(cluster) - 1) < 0.01, "the debt is right but for headers");
-  const work = () => [compacted(cluster), cluster.sum(({ walk }) => walk.recordCount)];
-  const before = work();
-  await cluster.run(10_000);
-  assert.deepEqual([work(), cluster.state.gcEpoch], [before, gcEpoch]);
-  await host.verify();
-});
+releaseTest(
+  "debt is paid down to its budget at once, without a round of marks, and then work ends",
+  async () => {
+    const { cluster, host, overwrite } = await startFilled(768, 3_600_000);
+    await cluster.run(5000);
+    const { gcEpoch } = cluster.state;
+    await overwrite(8);
+    await cluster.run(3000);
+    const budgetBytes = (3 * 96 * MiB) / 8;
+    assert.ok(
+      debtOf(cluster) <= budgetBytes && debtOf(cluster) > budgetBytes / 2,
+      `${debtOf(cluster)}`,
+    );
+    const extraBytes = storedBytes(cluster) - 2 * 768 * grainBytes;
+    assert.ok(
+      Math.abs(extraBytes / debtOf(cluster) - 1) < 0.01,
+      "the debt is right but for headers",
+    );
+    const work = () => [compacted(cluster), cluster.sum(({ walk }) => walk.recordCount)];
+    const before = work();
+    await cluster.run(10_000);
+    assert.deepEqual([work(), cluster.state.gcEpoch], [before, gcEpoch]);
+    await host.verify();
+  },
+);
 
 test("within the budget, grains are compacted only once they are cold", async () => {
   const { cluster, overwrite } = await startFilled();
@@ -157,7 +164,7 @@ for (const step of [
   });
 }
 
-test("copies of a chunk that many grains share stay out of the reserve", async () => {
+releaseTest("copies of a chunk that many grains share stay out of the reserve", async () => {
   const { cluster, host } = await startSmall();
   const other = await (await cluster.volume("other", { sizeBytes: 64 * MiB })).open(1);
   const offsets = Array.from({ length: 512 }, (_, grain) => grain * grainBytes);

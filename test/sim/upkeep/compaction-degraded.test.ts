@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MiB } from "../../../brick/sizes.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { blockBytes } from "../engine/ballast.ts";
 import { volumeName } from "../sim-cluster.ts";
 import { startSmall } from "../testing/filling-host.ts";
@@ -20,7 +21,7 @@ test("overwrites go on while fewer bricks are up than the volume has copies", as
   await host.verify();
 });
 
-test("overwrites go on while the brick of a pinned copy is down", async () => {
+releaseTest("overwrites go on while the brick of a pinned copy is down", async () => {
   const { cluster, host } = await startSmall({
     bricks: 4,
     capacitiesBytes: [32 * MiB, 32 * MiB, 32 * MiB, 64 * MiB],
@@ -63,7 +64,7 @@ test("no grain loses a copy while a volume forbids degraded writes", async () =>
   );
 });
 
-test("overwrites go on if one of the bricks that each chunk needs is full", async () => {
+releaseTest("overwrites go on if one of the bricks that each chunk needs is full", async () => {
   const capacitiesBytes = [256 * MiB, 256 * MiB, 64 * MiB];
   const { host } = await startSmall({ copies: 3, capacitiesBytes });
   await host.overfill();

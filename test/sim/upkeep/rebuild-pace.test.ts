@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
-import { isRelease } from "../../tiers/run-size.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions } from "../sim-cluster.ts";
 
 /**
@@ -116,20 +116,21 @@ test("on spinning disks, a rebuild also takes what a modest guest leaves", async
   assert.ok(result.p99Ms <= 150, result.text);
 });
 
-if (isRelease) {
-  test("a rebuild yields to hosts that fill the link, and still makes progress", async () => {
-    const result = await rebuildBeside(await startDegraded("ssd"), 3, bulkWriter, 1200);
-    assert.ok(result.keptShare >= 0.9 && result.linkShare > 0, result.text);
-  });
-}
-
-test("a host that waits for each write loses little more than the share of time", async () => {
-  const loneWriter: Load = { depth: 1, periodMs: 0, send: (...args) => write(...args, 8 * KiB) };
-  const result = await rebuildBeside(await startDegraded("ssd"), 3, loneWriter, 2000);
-  assert.ok(result.keptShare >= 0.85 && result.linkShare >= 0.05, result.text);
+releaseTest("a rebuild yields to hosts that fill the link, and still makes progress", async () => {
+  const result = await rebuildBeside(await startDegraded("ssd"), 3, bulkWriter, 1200);
+  assert.ok(result.keptShare >= 0.9 && result.linkShare > 0, result.text);
 });
 
-test("many receivers together keep no long queue at a source's disk", async () => {
+releaseTest(
+  "a host that waits for each write loses little more than the share of time",
+  async () => {
+    const loneWriter: Load = { depth: 1, periodMs: 0, send: (...args) => write(...args, 8 * KiB) };
+    const result = await rebuildBeside(await startDegraded("ssd"), 3, loneWriter, 2000);
+    assert.ok(result.keptShare >= 0.85 && result.linkShare >= 0.05, result.text);
+  },
+);
+
+releaseTest("many receivers together keep no long queue at a source's disk", async () => {
   const cluster = await startDegraded("ssd", { bricks: 8 });
   // The gateway's brick has a copy of every chunk, so it is the only source.
   cluster.world.machine(1).disk.dials.bytesPerSecond = 60e6;

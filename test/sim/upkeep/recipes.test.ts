@@ -10,6 +10,7 @@ import {
 } from "../../../brick/upkeep/rewrite/recipe-messages.ts";
 import type { Volume } from "../../../brick/volume/volume.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import type { KnownDisk } from "../engine/known-disk.ts";
 import { badCopies } from "../engine/listed-copies.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
@@ -154,51 +155,61 @@ test("idle compaction brings a copy to the machine of a volume's new gateway", a
   assert.ok(holdersOf(cluster).every((holders) => holders.includes(gateway)));
 });
 
-test("volumes keep their copies at their gateways while they are overwritten on full bricks", async () => {
-  const { cluster, host } = await startSmall({ segmentBytes: 512 * KiB });
-  await cluster.submit({ type: "setSettings", balanceVolumes: false });
-  const sizeBytes = 20 * MiB;
-  const prng = new Prng(1);
-  const disks: { brick: BrickNumber; disk: KnownDisk; volume: Volume }[] = [];
-  for (const brick of cluster.bricks) {
-    const disk = await cluster.volume(`guest${brick}`, { sizeBytes });
-    await disk.write(0, 4 * KiB);
-    await moveGateway(cluster, disk, brick);
-    disks.push({ brick, disk, volume: await disk.open(brick) });
-  }
-  const writeTo = async ({ disk, volume }: (typeof disks)[0], at: number, lengthBytes: number) => {
-    const data = prng.fill(Buffer.alloc(lengthBytes));
-    assert.ok((await volume.write(at, [Buffer.from(data)])).ok);
-    disk.remember(at, data);
-  };
-  for (let at = 0; at < sizeBytes; at += MiB) {
-    await host.complete(Promise.all(disks.map((it) => writeTo(it, at, MiB))));
-  }
-  // The gateways become stable, so that their shards follow them.
-  await cluster.run(75_000);
-  // Each of a volume's four writers has a quarter of it.
-  const partBytes = sizeBytes / 4;
-  const blockCount = partBytes / (8 * KiB);
-  const overwrite = async (guest: (typeof disks)[0], part: number) => {
-    for (let left = 1.5 * blockCount; left > 0; left -= 1) {
-      await writeTo(guest, part * partBytes + prng.between(0, blockCount - 1) * 8 * KiB, 8 * KiB);
+releaseTest(
+  "volumes keep their copies at their gateways while they are overwritten on full bricks",
+  async () => {
+    const { cluster, host } = await startSmall({ segmentBytes: 512 * KiB });
+    await cluster.submit({ type: "setSettings", balanceVolumes: false });
+    const sizeBytes = 20 * MiB;
+    const prng = new Prng(1);
+    const disks: { brick: BrickNumber; disk: KnownDisk; volume: Volume }[] = [];
+    for (const brick of cluster.bricks) {
+      const disk = await cluster.volume(`guest${brick}`, { sizeBytes });
+      await disk.write(0, 4 * KiB);
+      await moveGateway(cluster, disk, brick);
+      disks.push({ brick, disk, volume: await disk.open(brick) });
     }
-  };
-  await host.complete(
-    Promise.all(disks.flatMap((it) => [0, 1, 2, 3].map((n) => overwrite(it, n)))),
-  );
-  assert.ok(count(cluster, "grains") > (2 * 3 * sizeBytes) / grainBytes, "twice each, on average");
-  for (const { brick, disk } of disks) {
-    const own = extentsOf(cluster).filter(({ branch }) => branch === disk.record.branch);
-    const localSectors = own.reduce(
-      (sum, it) => sum + +it.holders.includes(brick) * it.sectorCount,
-      0,
+    const writeTo = async (
+      { disk, volume }: (typeof disks)[0],
+      at: number,
+      lengthBytes: number,
+    ) => {
+      const data = prng.fill(Buffer.alloc(lengthBytes));
+      assert.ok((await volume.write(at, [Buffer.from(data)])).ok);
+      disk.remember(at, data);
+    };
+    for (let at = 0; at < sizeBytes; at += MiB) {
+      await host.complete(Promise.all(disks.map((it) => writeTo(it, at, MiB))));
+    }
+    // The gateways become stable, so that their shards follow them.
+    await cluster.run(75_000);
+    // Each of a volume's four writers has a quarter of it.
+    const partBytes = sizeBytes / 4;
+    const blockCount = partBytes / (8 * KiB);
+    const overwrite = async (guest: (typeof disks)[0], part: number) => {
+      for (let left = 1.5 * blockCount; left > 0; left -= 1) {
+        await writeTo(guest, part * partBytes + prng.between(0, blockCount - 1) * 8 * KiB, 8 * KiB);
+      }
+    };
+    await host.complete(
+      Promise.all(disks.flatMap((it) => [0, 1, 2, 3].map((n) => overwrite(it, n)))),
     );
-    const share = (localSectors * 512) / sizeBytes;
-    assert.ok(share >= 0.85, `brick ${brick} has ${share} of its volume; chance gives 0.67`);
-    await disk.verifyRange(0, sizeBytes);
-  }
-});
+    assert.ok(
+      count(cluster, "grains") > (2 * 3 * sizeBytes) / grainBytes,
+      "twice each, on average",
+    );
+    for (const { brick, disk } of disks) {
+      const own = extentsOf(cluster).filter(({ branch }) => branch === disk.record.branch);
+      const localSectors = own.reduce(
+        (sum, it) => sum + +it.holders.includes(brick) * it.sectorCount,
+        0,
+      );
+      const share = (localSectors * 512) / sizeBytes;
+      assert.ok(share >= 0.85, `brick ${brick} has ${share} of its volume; chance gives 0.67`);
+      await disk.verifyRange(0, sizeBytes);
+    }
+  },
+);
 
 test("the copies of a rewrite that never gets its others are released at once", async () => {
   const cluster = await start();

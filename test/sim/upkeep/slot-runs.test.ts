@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { blockBytes } from "../engine/ballast.ts";
 import { startSmall } from "../testing/filling-host.ts";
 import { extentsOf } from "../testing/replication.ts";
@@ -9,8 +10,9 @@ test("two bricks need at most 2 disk reads for a MiB that was overwritten whole"
   overwriteAndScan(2, 64, 42));
 
 // Smaller bricks are short of space at two thirds, and take each MiB in parts (`StoreWindow`).
-test("three bricks need at most 2 disk reads for a MiB that was overwritten whole", () =>
-  overwriteAndScan(3, 192, 192));
+releaseTest("three bricks need at most 2 disk reads for a MiB that was overwritten whole", () =>
+  overwriteAndScan(3, 192, 192),
+);
 
 async function overwriteAndScan(bricks: number, brickMiB: number, mebibytes: number) {
   const { cluster, host } = await startSmall({

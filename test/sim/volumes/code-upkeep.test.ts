@@ -7,6 +7,7 @@ import { partsOf } from "../../../brick/map/table/stored-parts.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { fittingHints } from "../../../brick/upkeep/walk/fitting-hints.ts";
 import { messageType } from "../../formats/message-table.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { misplacedFragment, readExtents } from "../engine/code-watch.ts";
 import type { SimCluster } from "../sim-cluster.ts";
 import {
@@ -123,7 +124,7 @@ test("a drained brick gives its fragments away", async () => {
   await verifyAll(cluster);
 });
 
-test("a new brick gets its share of the fragments", async () => {
+releaseTest("a new brick gets its share of the fragments", async () => {
   const cluster = await startForCodes({ bricks: 3, capacityBytes: 64 * MiB });
   for (let at = 1; at <= 24; at += 1) await cluster.disk.write(at * MiB, MiB);
   await protect(cluster, { dataFragments: 2 });

@@ -6,6 +6,7 @@ import { obeysReleases } from "../../../brick/cluster/space/brick-space.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import type { CopyCause } from "../../../brick/upkeep/copies/copy-rows.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { Ballast, blockBytes } from "../engine/ballast.ts";
 import type { KnownDisk } from "../engine/known-disk.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
@@ -166,7 +167,7 @@ test("a chunk that is lost keeps no move from ending", async () => {
   assert.equal(await cluster.disk.readText(1, 1), "fault: lost");
 });
 
-test("a chunk that is lost keeps neither rebalancing nor a pinned copy busy", async () => {
+releaseTest("a chunk that is lost keeps neither rebalancing nor a pinned copy busy", async () => {
   const cluster = await SimCluster.start({ capacityBytes: 16 * MiB, segmentBytes: 256 * KiB });
   const textOf = (grain: number) => `precious ${grain};`;
   for (let grain = 0; grain < 48; grain += 1) {
@@ -186,7 +187,7 @@ test("a chunk that is lost keeps neither rebalancing nor a pinned copy busy", as
   assert.equal(pin!.complete, false);
 });
 
-test("a move into flash that fills up ends, and the cluster goes idle", async () => {
+releaseTest("a move into flash that fills up ends, and the cluster goes idle", async () => {
   const capacitiesBytes = [24, 24, 24, 36, 36, 36].map((size) => size * MiB);
   const { cluster } = await hybrid({ capacitiesBytes, segmentBytes: 256 * KiB });
   await prefer(cluster, "hdd");
@@ -220,7 +221,7 @@ test("a move that waits for a brick shows what is left, and one with nothing lef
   assert.equal(classesOf(cluster), "ssd");
 });
 
-test("flash that sheds data shows how much of its headroom it has back", async () => {
+releaseTest("flash that sheds data shows how much of its headroom it has back", async () => {
   const { cluster } = await hybrid({ ...smallFlash, copyBytesPerSecondMax: 128 * KiB });
   await prefer(cluster, "hdd");
   const ballast = await fill(cluster, 0);
@@ -275,24 +276,29 @@ test("a class that is absent, on one machine or full refuses no write", async ()
   assert.ok(Object.values(cluster.state.bricks).every(({ full }) => !full));
 });
 
-test("flash keeps its headroom from large writes, and sheds grains with one small chunk", async () => {
-  const { cluster } = await hybrid(smallFlash);
-  const ballast = await fill(cluster, 64 * MiB);
-  assert.ok(flashOf(cluster).every(({ usedBytes }) => usedBytes < 32 * MiB));
-  await prefer(cluster, "hdd");
-  const before = cluster.totals.bytes("reclassed");
-  const small = () => extentsOf(cluster).filter(({ sectorCount }) => sectorCount === 56);
-  await writeSmall(cluster, ballast, 1024, 2048);
-  await cluster.run(5000);
-  await movesEnded(cluster);
-  const moved = cluster.bricks.map((it) => metricsAt(cluster, it).endisk_class_moved_bytes_total!);
-  assert.ok(moved.reduce((sum, bytes) => sum + bytes) > before + 16 * MiB);
-  assert.ok(small().some(({ holders }) => holders.every((brick) => brick > 3)));
-  const lacking = flashOf(cluster).filter((brick) => lacksHeadroom(cluster.state, brick, 1 / 2));
-  assert.deepEqual(lacking, []);
-  assert.ok(isApart(cluster));
-  assert.equal(await cluster.world.complete(ballast.check(), 600_000), null);
-});
+releaseTest(
+  "flash keeps its headroom from large writes, and sheds grains with one small chunk",
+  async () => {
+    const { cluster } = await hybrid(smallFlash);
+    const ballast = await fill(cluster, 64 * MiB);
+    assert.ok(flashOf(cluster).every(({ usedBytes }) => usedBytes < 32 * MiB));
+    await prefer(cluster, "hdd");
+    const before = cluster.totals.bytes("reclassed");
+    const small = () => extentsOf(cluster).filter(({ sectorCount }) => sectorCount === 56);
+    await writeSmall(cluster, ballast, 1024, 2048);
+    await cluster.run(5000);
+    await movesEnded(cluster);
+    const moved = cluster.bricks.map(
+      (it) => metricsAt(cluster, it).endisk_class_moved_bytes_total!,
+    );
+    assert.ok(moved.reduce((sum, bytes) => sum + bytes) > before + 16 * MiB);
+    assert.ok(small().some(({ holders }) => holders.every((brick) => brick > 3)));
+    const lacking = flashOf(cluster).filter((brick) => lacksHeadroom(cluster.state, brick, 1 / 2));
+    assert.deepEqual(lacking, []);
+    assert.ok(isApart(cluster));
+    assert.equal(await cluster.world.complete(ballast.check(), 600_000), null);
+  },
+);
 
 /** The flash was filled at level 1, and the spinning disks are empty. */
 async function upgradedWith(bytes: number) {
@@ -319,7 +325,7 @@ test("after an upgrade, flash that only lacks headroom keeps its data, though ho
   assert.equal(movedBytes(cluster), 0);
 });
 
-test("flash that has nothing to shed does not begin a move with each report", async () => {
+releaseTest("flash that has nothing to shed does not begin a move with each report", async () => {
   const { cluster, ballast } = await upgradedWith(27 * MiB);
   await cluster.volume("cold", { deviceClass: "hdd" });
   const begun = new Set<number | undefined>();
@@ -333,31 +339,37 @@ test("flash that has nothing to shed does not begin a move with each report", as
   assert.ok(begun.size <= 2, `${begun.size} moves`);
 });
 
-test("flash that was too full for small writes before an upgrade sheds once hosts write", async () => {
-  const { cluster, ballast } = await upgradedWith(50 * MiB);
-  const isClosed = () => flashOf(cluster).some((it) => lacksHeadroom(cluster.state, it, 1 / 4));
-  await cluster.run(10_000);
-  assert.deepEqual([isClosed(), movedBytes(cluster)], [true, 0]);
-  await writeSmall(cluster, ballast, 1024, 600);
-  await movesEnded(cluster);
-  assert.equal(isClosed(), false);
-});
+releaseTest(
+  "flash that was too full for small writes before an upgrade sheds once hosts write",
+  async () => {
+    const { cluster, ballast } = await upgradedWith(50 * MiB);
+    const isClosed = () => flashOf(cluster).some((it) => lacksHeadroom(cluster.state, it, 1 / 4));
+    await cluster.run(10_000);
+    assert.deepEqual([isClosed(), movedBytes(cluster)], [true, 0]);
+    await writeSmall(cluster, ballast, 1024, 600);
+    await movesEnded(cluster);
+    assert.equal(isClosed(), false);
+  },
+);
 
-test("an evenly filled brick that is taken for flash sheds nothing, though hosts write", async () => {
-  const deviceClasses: DeviceClass[] = ["hdd", "hdd", "hdd", "hdd"];
-  const cluster = await SimCluster.start({ bricks: 4, deviceClasses, capacityBytes: 48 * MiB });
-  await fill(cluster, 48 * MiB);
-  deviceClasses[0] = "ssd";
-  await cluster.reboot(1);
-  await cluster.poll(() => obeysReleases(cluster.state.bricks[1]));
-  const before = cluster.state.bricks[1]!.usedBytes;
-  for (let grain = 1024; cluster.state.bricks[1]!.usedBytes <= before; grain += 1) {
-    await cluster.disk.write(grain * grainBytes, 28 * KiB);
-    await cluster.run(50);
-  }
-  await cluster.run(10_000);
-  assert.equal(movedBytes(cluster), 0);
-});
+releaseTest(
+  "an evenly filled brick that is taken for flash sheds nothing, though hosts write",
+  async () => {
+    const deviceClasses: DeviceClass[] = ["hdd", "hdd", "hdd", "hdd"];
+    const cluster = await SimCluster.start({ bricks: 4, deviceClasses, capacityBytes: 48 * MiB });
+    await fill(cluster, 48 * MiB);
+    deviceClasses[0] = "ssd";
+    await cluster.reboot(1);
+    await cluster.poll(() => obeysReleases(cluster.state.bricks[1]));
+    const before = cluster.state.bricks[1]!.usedBytes;
+    for (let grain = 1024; cluster.state.bricks[1]!.usedBytes <= before; grain += 1) {
+      await cluster.disk.write(grain * grainBytes, 28 * KiB);
+      await cluster.run(50);
+    }
+    await cluster.run(10_000);
+    assert.equal(movedBytes(cluster), 0);
+  },
+);
 
 test("data that are wanted in both classes come to rest, and shared ones lie on flash", async () => {
   const { cluster } = await hybrid({ gcEveryMs: 500 });

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, grainBytes, KiB, MiB } from "../../../brick/sizes.ts";
 import { bestPortalOf } from "../../../control/dashboard/page/cluster/portals.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { SimCluster, type SimClusterOptions, volumeName } from "../sim-cluster.ts";
 
 const flash = [1, 3, 5];
@@ -102,13 +103,18 @@ test("the end of an upgrade from level 1 moves maps to flash, and no data", asyn
   assert.equal(cluster.copiedBytes, 0);
 });
 
-test("small writes go on when they have outgrown the flash, and the maps stay there", async () => {
-  const capacitiesBytes = [8, 128, 8, 128, 8, 128].map((size) => size * MiB);
-  const { cluster } = await sceneWith({ capacitiesBytes, segmentBytes: 256 * KiB });
-  // With two copies, that is twice the capacity of all the flash.
-  for (let grain = 0; grain < 1024; grain += 1) {
-    await cluster.disk.write(grain * grainBytes, 24 * KiB, { through: 2 });
-  }
-  assert.ok(cluster.state.shards.every(({ members }) => members.every((it) => flash.includes(it))));
-  await cluster.disk.verify();
-});
+releaseTest(
+  "small writes go on when they have outgrown the flash, and the maps stay there",
+  async () => {
+    const capacitiesBytes = [8, 128, 8, 128, 8, 128].map((size) => size * MiB);
+    const { cluster } = await sceneWith({ capacitiesBytes, segmentBytes: 256 * KiB });
+    // With two copies, that is twice the capacity of all the flash.
+    for (let grain = 0; grain < 1024; grain += 1) {
+      await cluster.disk.write(grain * grainBytes, 24 * KiB, { through: 2 });
+    }
+    assert.ok(
+      cluster.state.shards.every(({ members }) => members.every((it) => flash.includes(it))),
+    );
+    await cluster.disk.verify();
+  },
+);

@@ -5,7 +5,7 @@ import { pauseFor } from "../../../brick/platform/pause.ts";
 import { Prng } from "../../../brick/platform/prng.ts";
 import { ownLevels } from "../../../brick/rpc/feature-level.ts";
 import { type BrickNumber, KiB } from "../../../brick/sizes.ts";
-import { isRelease } from "../../tiers/run-size.ts";
+import { releaseTest } from "../../tiers/run-size.ts";
 import { KnownDisk } from "../engine/known-disk.ts";
 import { SimCluster } from "../sim-cluster.ts";
 import { metricsAt } from "../testing/metrics.ts";
@@ -111,7 +111,7 @@ test("metrics show the flush time, and that writes go in rounds", async () => {
   assert.ok(metrics.endisk_write_rounds_total! > 0);
 });
 
-test("rounds cost nothing with a busy gateway on each machine", async () => {
+releaseTest("rounds cost nothing with a busy gateway on each machine", async () => {
   const { gain } = await compare({ depth: 8, volumes: 3 });
   assert.ok(gain > 0.95, `${gain}`);
 });
@@ -135,14 +135,15 @@ test("a round does not wait for hosts whose writes overlap others", async () => 
   assert.ok(gain > 1.15, `${gain}`);
 });
 
-if (isRelease) {
-  test("rounds do not slow down bursts of writes, or a queue that fills the link", async () => {
+releaseTest(
+  "rounds do not slow down bursts of writes, or a queue that fills the link",
+  async () => {
     for (const load of [{ depth: 8, isBursty: true }, { depth: 96 }]) {
       const { gain } = await compare(load);
       assert.ok(gain > 0.93, `${gain}`);
     }
-  });
-}
+  },
+);
 
 test("rounds cost nothing if their messages are lost", async () => {
   const prepare = (cluster: SimCluster) => cluster.lose(1, mapRoundMessage.type);
