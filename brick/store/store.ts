@@ -95,6 +95,7 @@ export class Store {
   /** Chunks whose bytes the replay found damaged, up to a limit. */
   readonly damagedAtOpen: readonly Buffer[];
   readonly counters = new StoreCounters();
+  readonly startupReserve: StartupReserve;
   readonly #platform: Platform;
   readonly #copies: SuperblockCopies;
   readonly #segments: Segments;
@@ -103,7 +104,6 @@ export class Store {
   readonly #writer: SlotWriter;
   readonly #carried: CarriedChunks;
   readonly #indexSpace: IndexSpace;
-  readonly #startupReserve: StartupReserve;
   readonly #checkpoints: Checkpoints;
   readonly #index: ChunkIndex;
   spaceWatch: SpaceWatch | null = null;
@@ -223,7 +223,7 @@ export class Store {
     this.#segments = segments;
     this.#log = log;
     this.#index = index;
-    this.#startupReserve = opened.startupReserve;
+    this.startupReserve = opened.startupReserve;
     const changed = () => this.spaceWatch?.checkGauge();
     files.withSpace = spaceWaits({ ...opened, clock, changed });
     copies.withSpace = files.withSpace;
@@ -401,7 +401,7 @@ export class Store {
       kv: this.kv,
       segments: this.#segments,
       indexSpace: this.#indexSpace,
-      startupReserve: this.#startupReserve,
+      startupReserve: this.startupReserve,
       gauge: this.gauge,
       changed,
     });

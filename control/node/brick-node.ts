@@ -256,7 +256,12 @@ export async function openBrickNode(machine: Platform, options: NodeOptions): Pr
       options.onRemoved?.();
     },
     onLease: (untilMs) => map.setLease(untilMs),
-    openRaft: openRaft({ platform, self, termFloor: store.superblock.lineage.termFloor }),
+    openRaft: openRaft({
+      platform,
+      self,
+      termFloor: store.superblock.lineage.termFloor,
+      lendSpace: () => store.startupReserve.lend(),
+    }),
   });
   storage.workers.adopt(control.recentStates.worker);
   started = startServices({ ...storage, keyring }, control, options);

@@ -38,6 +38,8 @@ interface RaftNodeOptions {
   readonly timing?: Partial<RaftTiming>;
   readonly snapshotEveryEntries?: number;
   readonly folder?: string;
+  /** Frees some reserved disk space for a write that has found none. */
+  readonly lendSpace?: () => Promise<unknown>;
 }
 
 type RaftFault =
@@ -116,9 +118,10 @@ export class RaftNode {
       folder,
       onPersisted: (ticket) => onPersisted(ticket),
       onFailure: (reason) => platform.crash(reason),
-      waitForSpace: (reason) => {
+      waitForSpace: async (reason) => {
         platform.log(`raft: waits for space (${reason})`, "warn");
-        return pauseFor(platform.clock, fullRetryMs);
+        await options.lendSpace?.();
+        await pauseFor(platform.clock, fullRetryMs);
       },
     });
     if (!opened.ok)
@@ -491,24 +494,14 @@ function damageText({ damage, holes, lostThroughIndex, damagedSnapshots }: Store
 }
 
 /** Opens Raft as the `RaftPort` that the control plane uses. */
-export function openRaft({
-  platform,
-  self,
-  termFloor,
-  timing,
-}: {
-  platform: Platform;
-  self: BrickNumber;
-  termFloor: number;
-  timing?: Partial<RaftTiming>;
-}): OpenRaft {
+export function openRaft(
+  options: Pick<RaftNodeOptions, "platform" | "self" | "termFloor" | "timing" | "lendSpace">,
+): OpenRaft {
   return async (bootstrap, callbacks) => {
     const node = await RaftNode.open({
-      platform,
-      self,
-      termFloor,
+      ...options,
       messageType: raftMessage.type,
-      ...(bootstrap && { bootstrap: { voters: [self] } }),
+      ...(bootstrap && { bootstrap: { voters: [options.self] } }),
       apply: (entries) =>
         callbacks.apply(
           entries.map((entry) => entry.payload),
@@ -517,7 +510,6 @@ export function openRaft({
       snapshot: () => callbacks.snapshot(),
       restore: (snapshot, index) => callbacks.restore(snapshot, index),
       onRoleChange: (leads, term) => callbacks.onRoleChange(leads, term),
-      ...(timing !== undefined && { timing }),
     });
     return {
       propose: (payload) => node.propose(payload),

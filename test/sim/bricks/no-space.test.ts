@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { grainBytes, MiB } from "../../../brick/sizes.ts";
 import { SimCluster } from "../sim-cluster.ts";
 
-/** Steps other than a write that find no space: the flush of a folder, and reopening the index. */
+/** Steps other than a write of data that find no space: in a folder, the index or Raft's log. */
 
 test("a brick whose folders cannot always be flushed goes on, and loses nothing", async () => {
   const sizes = { capacityBytes: 256 * MiB, segmentBytes: MiB };
@@ -38,4 +38,19 @@ test("a brick whose index finds no space to reopen starts anew, and waits for sp
   disk.fault = null;
   await cluster.until(() => !cluster.isDown(3) && cluster.isWhole(), 60_000);
   await cluster.disk.verifyRange(0, MiB, { through: 3, retry: true });
+});
+
+test("at a quota that refuses even overwrites, Raft's log takes from the startup reserve", async () => {
+  const cluster = await SimCluster.start({ bricks: 1, copies: 1, shardCount: 1 });
+  const { disk } = cluster.world.machine(1);
+  const { startupReserve } = cluster.node(1).store;
+  await cluster.until(() => startupReserve.sizeBytes >= 8 * MiB, 60_000);
+  const reservedBytes = startupReserve.sizeBytes;
+  let isFull = true;
+  disk.fault = (call, path) => {
+    isFull &&= startupReserve.sizeBytes >= reservedBytes;
+    return isFull && call === "write" && path.startsWith("raft/") ? "EDQUOT" : null;
+  };
+  await cluster.api("POST /v1/volumes", { name: "late", sizeBytes: 64 * MiB, copies: 1 });
+  assert.equal(isFull, false);
 });
