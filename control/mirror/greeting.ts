@@ -70,7 +70,7 @@ export const greeting = z.discriminatedUnion("ask", [
     ask: z.literal("follow"),
     term: claimedTerm,
     isServing: z.boolean(),
-    /** Hosts wait for the resync. */
+    /** The resync is urgent, and must not rest as background work does. */
     isAwaited: z.boolean().optional(),
     /** As in the primary's `MirrorRecord`. */
     mayHaveReverted: z.boolean().optional(),

@@ -1,5 +1,6 @@
 import { bytesIn } from "../../brick/cluster/records/loss-records.ts";
 import {
+  hasVoidBookmark,
   isSynchronous,
   type MirrorRecord,
   mirrorModes,
@@ -135,9 +136,13 @@ export class PrimarySession {
     return this.#isStreaming && isSynchronous(this.#mirror.settings.mode);
   }
 
-  /** Whether hosts wait for the resync: for their answers, or for a site that serves them. */
-  #isAwaited(): boolean {
-    return this.#mirror.isProtected || this.#mirror.role === "fenced";
+  /**
+   * A resync of whole volumes is background work, unless hosts wait for it. One of changes never is:
+   * busy hosts would change more meanwhile than it sends, so the mirror would not catch up.
+   */
+  #isUrgent(): boolean {
+    const { isProtected, role, members } = this.#mirror;
+    return isProtected || role === "fenced" || !members.some(hasVoidBookmark);
   }
 
   #newGreeting(): Follow {
@@ -151,7 +156,7 @@ export class PrimarySession {
       ...describe(state(), this.#mirror),
       term,
       isServing: role === "primary",
-      isAwaited: this.#isAwaited(),
+      isAwaited: this.#isUrgent(),
       mayHaveReverted,
       session: [epoch, served.sessionCount],
       lost: this.#mirror.lostMembers?.map(({ id }) => id),
@@ -247,7 +252,7 @@ export class PrimarySession {
       const since = volumes[member]!.isCopied ? bookmark : voidBookmark;
       return {
         member,
-        snapshot: served.openSnapshot(snapshotId, uuid, since, this.#isAwaited()),
+        snapshot: served.openSnapshot(snapshotId, uuid, since, this.#isUrgent()),
         hasOwnChanges: volumes[member]!.hasBookmark,
         wanted: volumes[member]!.wanted,
         streamed: this.#isStreaming ? this.#gateways[member]! : null,

@@ -180,13 +180,13 @@ export class ServedMirror {
     snapshot: string,
     volume: string,
     bookmark: Bookmark | null,
-    isAwaited: boolean,
+    isUrgent: boolean,
   ): SnapshotReader {
     const reader = this.deps.volumes.openSnapshot({
       snapshot,
       volume,
       older: bookmark ?? "",
-      isAwaited,
+      isUrgent,
     });
     if (reader === null) throw new MirrorFault("its snapshot was deleted");
     return reader;

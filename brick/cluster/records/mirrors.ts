@@ -89,6 +89,10 @@ export interface Bookmark {
 /** A bookmark of no branch, since which everything has changed. */
 export const voidBookmark: Bookmark = { branch: 0, generation: 0, sizeBytes: 0 };
 
+export function hasVoidBookmark({ bookmark }: MirrorMember): boolean {
+  return bookmark?.branch === voidBookmark.branch;
+}
+
 /**
  * What the answer to a write waits for, and whether the stream travels by UDP with forward error
  * correction (Weatherspoon et al., "Smoke and Mirrors", FAST 2009).

@@ -56,8 +56,8 @@ export interface SnapshotChoice {
   readonly volume: string;
   /** An older snapshot of the volume or a bookmark to compare with, or "" for none. */
   readonly older: string | Bookmark;
-  /** Hosts wait for these reads, so they do not rest as background work does. */
-  readonly isAwaited?: boolean;
+  /** These reads do not rest as background work does, for instance because hosts wait for them. */
+  readonly isUrgent?: boolean;
 }
 
 /**
@@ -103,7 +103,7 @@ export class SnapshotReader implements SnapshotSource {
     this.sizeBytes = sizeBytes;
     this.#deps = deps;
     this.#choice = choice;
-    this.#pace = (step) => (choice.isAwaited ? step() : deps.share.run(step));
+    this.#pace = (step) => (choice.isUrgent ? step() : deps.share.run(step));
     const points = [{ branch, generation }, ...origins];
     this.#map = new SnapshotMap(context, volume, points, () => this.#volume());
     this.#grains = new GrainChunks(chunks, reader, (action) => clock.soon(action));

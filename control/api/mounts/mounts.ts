@@ -88,7 +88,7 @@ async function mountPoint(admin: Admin, { source, point }: ClusterPoint) {
 export async function readMount(admin: Admin, id: string, offset: number, length: number) {
   if (id.length > uuidDigits) return withBackup(admin, id, (it) => readBackup(it, offset, length));
   if (cloneOf(admin, id) === undefined) await admin.fresh();
-  const choice = { snapshot: wholeClone, volume: id, older: "", isAwaited: true };
+  const choice = { snapshot: wholeClone, volume: id, older: "", isUrgent: true };
   const reader = cloneOf(admin, id) && admin.node.volumes.openSnapshot(choice);
   return readRange(reader ?? noMount(id), offset, length);
 }

@@ -1,13 +1,13 @@
 import { type ClusterState, volumeByUuid } from "../../../brick/cluster/cluster-state.ts";
 import { mayHaveUnlistedLoss, presentLosses } from "../../../brick/cluster/losses.ts";
 import {
+  hasVoidBookmark,
   isSynchronous,
   type MirrorMember,
   type MirrorRecord,
   type MirrorSettings,
   type MirrorTask,
   mirrorModes,
-  voidBookmark,
 } from "../../../brick/cluster/records/mirrors.ts";
 import { durationText } from "../../../brick/metrics/duration-text.ts";
 import { progressOf } from "../../../brick/metrics/progress.ts";
@@ -118,9 +118,7 @@ function stateOf(
   if (view.protected === false) return "unprotected";
   if (isBehind(view)) return "behind";
   // After `--compare-all` or a forced quorum, a resync is due although it may not have begun.
-  const isDue =
-    record.mayHaveReverted ||
-    record.members.some(({ bookmark }) => bookmark?.branch === voidBookmark.branch);
+  const isDue = record.mayHaveReverted || record.members.some(hasVoidBookmark);
   // A demoted site keeps its bookmarks until a resync has undone what it wrote alone.
   const hasOwnWrites =
     record.role === "secondary" && record.members.some(({ bookmark }) => bookmark);

@@ -114,3 +114,17 @@ test("a resync rests at neither site while hosts wait for it", async (t) => {
   await scene.untilInSync();
   assert.ok(steps.callCount() > 0);
 });
+
+test("a resync of changes rests at neither site, so that busy hosts cannot outrun it", async (t) => {
+  const steps = t.mock.method(TimeShare.prototype, "run").mock;
+  for (const mode of ["async", "remote-sync"] as const) {
+    const scene = await MirrorScene.begin(mode, {}, small);
+    steps.resetCalls();
+    scene.dials.isCut = true;
+    await scene.bern.write("data", 0, Buffer.alloc(4 * KiB, 1));
+    assert.equal(scene.record(scene.bern)!.isProtected, false);
+    scene.dials.isCut = false;
+    await scene.untilInSync();
+    assert.equal(steps.callCount(), 0, mode);
+  }
+});
