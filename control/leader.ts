@@ -65,6 +65,8 @@ const gatherMs = 25;
 const transferEveryMs = 5000;
 /** A witness leads for this long before it hands over, so that a failover is finished first. */
 const witnessLeadsMs = 10_000;
+/** A chunk's new brick reports it at once. Its old one reports the space within this time. */
+const freedSpaceShowsMs = 3000;
 
 interface LeaderDeps {
   platform: Platform;
@@ -125,6 +127,8 @@ export class Leadership {
   #timer: TimerHandle | null = null;
   /** The cluster time since which space has been short while deleted volumes exist; or null. */
   #shortSinceMs: number | null = null;
+  /** Since when the rebalancing of some brick has been due to end, or null. */
+  #rebalancedSinceMs: number | null = null;
   /** When this leader last tried to hand over. */
   #transferredMs = Number.NEGATIVE_INFINITY;
   /** Each try goes to the next voter, since the last one may be out of reach. */
@@ -382,14 +386,21 @@ export class Leadership {
     for (const command of this.#mounts.deletionsDue(state, this.#nowMs())) this.#propose(command);
   }
 
+  /** Hosts of a full cluster are refused once rebalancing ends, so what it freed must show first. */
+  #endRebalancing(state: ClusterState): void {
+    const [bricks, nowMs] = [rebalancedBricks(state), this.#nowMs()];
+    this.#rebalancedSinceMs = bricks.length > 0 ? (this.#rebalancedSinceMs ?? nowMs) : null;
+    const isShown = nowMs - (this.#rebalancedSinceMs ?? nowMs) >= freedSpaceShowsMs;
+    if (!isShown && Object.values(state.bricks).some(({ full }) => full)) return;
+    for (const { number } of bricks) this.#propose({ type: "endRebalance", number });
+  }
+
   #review(state: ClusterState): void {
     for (const command of damageCommands(this.#tracker, state)) this.#propose(command);
     for (const { number } of bricksToRebalance(state)) {
       this.#propose({ type: "beginRebalance", number });
     }
-    for (const { number } of rebalancedBricks(state)) {
-      this.#propose({ type: "endRebalance", number });
-    }
+    this.#endRebalancing(state);
     for (const number of drainedBricks(this.#tracker, state, this.#nowMs())) {
       this.#propose({ type: "dataMoved", number });
     }

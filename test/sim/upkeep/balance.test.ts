@@ -1,9 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 import { brickOf } from "../../../brick/cluster/cluster-state.ts";
 import { isBelowShare } from "../../../brick/cluster/placement/fair-share.ts";
+import { verdict } from "../../../brick/cluster/space/verdict.ts";
 import { GiB, KiB, MiB } from "../../../brick/sizes.ts";
+import { blockBytes } from "../engine/ballast.ts";
 import { SimCluster } from "../sim-cluster.ts";
+import { startSmall } from "../testing/filling-host.ts";
 import { extentsOf } from "../testing/replication.ts";
 
 test("rebalancing onto a much larger brick ends, once it has all that it can take", async () => {
@@ -32,4 +36,21 @@ test("rebalancing onto a much larger brick ends, once it has all that it can tak
   await cluster.until(() => !large().rebalancing, 60_000);
   assert.equal(unmoved().length, 0);
   assert.ok(isBelowShare(cluster.state, large()));
+});
+
+test("no write is refused before the space that rebalancing has freed is reported", async () => {
+  const { cluster, host } = await startSmall({ capacityBytes: 32 * MiB, segmentBytes: 512 * KiB });
+  const verdictNow = () => verdict(cluster.state, cluster.state.volumes[host.name]!);
+  const untilWaitsFor = (reason: string) =>
+    cluster.until(() => isDeepStrictEqual(verdictNow(), { is: "wait", reason }));
+  await host.append((22 * MiB) / blockBytes);
+  await cluster.takeDown(3);
+  const count = (14 * MiB) / blockBytes;
+  const filled = host.fill({ first: host.filledCount, count });
+  await untilWaitsFor("absent brick");
+  await cluster.boot(3);
+  await untilWaitsFor("rebalancing");
+  await cluster.until(() => verdictNow().is !== "wait");
+  assert.equal(verdictNow().is, "write");
+  assert.equal(await host.complete(filled), count);
 });
