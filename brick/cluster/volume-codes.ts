@@ -9,7 +9,7 @@ import {
   lastingPlacement,
   stays,
 } from "./placement/placement.ts";
-import { freeBytesOf, isAnyBrickTight } from "./space/brick-space.ts";
+import { freeBytesOf, isAnyBrickTight, mayTake } from "./space/brick-space.ts";
 
 /**
  * An erasure code k+m cuts each cold chunk into k data and m parity fragments, of which any k give
@@ -88,7 +88,7 @@ export function mayTakeFragment(
  * The brick for each of a chunk's k+m fragments, or 0 where none can take it. Those of the present
  * `holders` that stay keep their fragments. Any other fragment i goes to the i-th brick for the
  * key, so that equal chunks share their fragments, or else to the next brick that `canTake` it.
- * A machine without a fragment is preferred.
+ * A machine without a fragment is preferred, and then a brick with more than its last tenth free.
  * In a large cluster, all lie in the window of the bricks `near` (placement.ts).
  */
 export function fragmentBricks(
@@ -101,7 +101,8 @@ export function fragmentBricks(
 ): BrickNumber[] {
   const wanted = { copies: widthOf(code), deviceClass: code.deviceClass };
   const order = fragmentPlacement(state, wanted).orderNear(key, near);
-  return bricksInOrder(state, code, order, holders, canTake);
+  const isTight = (brick: BrickNumber) => !mayTake(brickOf(state, brick), "background");
+  return bricksInOrder(state, code, order, holders, canTake, order.filter(isTight));
 }
 
 /** The bricks on which rebalancing wants the fragments of a chunk that has these `holders`. */
@@ -112,7 +113,7 @@ export function lastingFragmentBricks(
   holders: readonly BrickNumber[],
 ): BrickNumber[] {
   const order = lastingPlacement(state, widthOf(code)).orderNear(key, holders);
-  return bricksInOrder(state, code, order, [], () => true);
+  return bricksInOrder(state, code, order, [], () => true, []);
 }
 
 function bricksInOrder(
@@ -121,6 +122,7 @@ function bricksInOrder(
   order: readonly BrickNumber[],
   holders: readonly BrickNumber[],
   canTake: (brick: BrickNumber) => boolean,
+  tight: readonly BrickNumber[],
 ): BrickNumber[] {
   const chosen = Array.from({ length: widthOf(code) }, (_, at) =>
     stays(state, holders[at] ?? 0) ? holders[at]! : 0,
@@ -131,10 +133,12 @@ function bricksInOrder(
   const fitsBeside = (others: readonly BrickNumber[]) => (brick: BrickNumber) =>
     fits(brick) && !others.some((other) => machineOf(other) === machineOf(brick));
   const kept = [...chosen];
+  const isRoomy = (brick: BrickNumber) => !tight.includes(brick);
+  for (const [at, brick] of order.slice(0, chosen.length).entries())
+    chosen[at] ||= isRoomy(brick) && fitsBeside(kept)(brick) ? brick : 0;
+  const tightLast = [...order.filter(isRoomy), ...tight];
   for (const at of chosen.keys())
-    chosen[at] ||= order.slice(at, at + 1).find(fitsBeside(kept)) ?? 0;
-  for (const at of chosen.keys())
-    chosen[at] ||= order.find(fitsBeside(chosen)) ?? order.find(fits) ?? 0;
+    chosen[at] ||= tightLast.find(fitsBeside(chosen)) ?? tightLast.find(fits) ?? 0;
   return chosen;
 }
 
@@ -155,9 +159,9 @@ export function isOpenForCoding(state: ClusterState, number: BrickNumber): boole
 export function canCodeNow(
   state: ClusterState,
   code: Code & Wanted,
-  mayTake = (_brick: BrickNumber) => true,
+  canTake = (_brick: BrickNumber) => true,
 ): boolean {
-  const isOpen = (brick: BrickNumber) => isOpenForCoding(state, brick) && mayTake(brick);
+  const isOpen = (brick: BrickNumber) => isOpenForCoding(state, brick) && canTake(brick);
   const now = fragmentBricks(state, code, anyKey, [], isOpen);
   if (now.includes(0)) return false;
   const strayCountOf = (bricks: BrickNumber[]) =>

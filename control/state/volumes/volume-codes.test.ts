@@ -3,6 +3,7 @@ import { test } from "node:test";
 import * as fc from "fast-check";
 import { Branches } from "../../../brick/cluster/branches.ts";
 import { domainsOf } from "../../../brick/cluster/placement/failure-domain.ts";
+import { noPressure } from "../../../brick/cluster/space/brick-space.ts";
 import {
   type Code,
   codeObstacle,
@@ -171,5 +172,21 @@ test("fragments that share a rack are placed and rebuilt on different machines",
     for (const bricks of [placed, rebuilt]) {
       assert.equal(new Set(bricks.filter(Boolean).map(machineOf)).size, 4);
     }
+  }
+});
+
+test("a brick in its last tenth gets fragments only where a code needs it or its machine", () => {
+  const withFirstTight = (machines: string) => {
+    const state = withLayout(new TestCluster(machines.length).state, machines);
+    const brick = state.bricks[1]!;
+    const pressure = { ...noPressure, storedBytes: 0.95 * brick.capacityBytes };
+    return { ...state, bricks: { ...state.bricks, 1: { ...brick, pressure } } };
+  };
+  const twoTwo = { dataFragments: 2, copies: 3 };
+  for (let seed = 0; seed < 20; seed += 1) {
+    const key = new Prng(seed).fill(Buffer.alloc(32));
+    assert.ok(!fragmentBricks(withFirstTight("abcdef"), twoTwo, key).includes(1));
+    assert.ok(fragmentBricks(withFirstTight("abcdef"), fourTwo, key).includes(1));
+    assert.ok(fragmentBricks(withFirstTight("abbccd"), twoTwo, key).includes(1));
   }
 });
