@@ -137,8 +137,8 @@ export class PrimarySession {
   }
 
   /**
-   * A resync of whole volumes is background work, unless hosts wait for it. A resync of changes is
-   * always urgent, or busy hosts would change more meanwhile than it sends.
+   * A first copy, or a whole comparison that this site begins, is background work unless hosts wait
+   * for it. Any other resync is urgent, or busy hosts would change more meanwhile than it sends.
    */
   #isUrgent(): boolean {
     const { isProtected, role, members } = this.#mirror;
