@@ -21,6 +21,7 @@ import { requireHostTools } from "../linux/attach/host-faults-io.ts";
 import { type HostMachine, sizeBytesOf } from "../linux/attach/host-machine-io.ts";
 import { diskOf, type Session, sessionsOf } from "../linux/attach/iscsi-sessions-io.ts";
 import { findMap, type MultipathMap } from "../linux/attach/multipath-map-io.ts";
+import { StuckPathError } from "../linux/attach/stuck-paths-io.ts";
 import { watchDisks } from "../linux/attach/watch-disks-io.ts";
 import {
   type Cluster,
@@ -206,7 +207,14 @@ export class Devices {
     const map = findMap(host, grant.wwn);
     if (isActive && map !== undefined && hasLiveSession(this.#deps, record)) return map;
     const portals = grant.portals.filter(({ isUp }) => isUp || isActive);
-    return connectDisk(host, diskOf(record, { ...grant, portals }), "guest");
+    try {
+      return await connectDisk(host, diskOf(record, { ...grant, portals }), "guest");
+    } catch (error) {
+      if (isActive || !(error instanceof StuckPathError)) throw error;
+      // Proxmox gives a removal too little time for such paths, or to wait for another attempt.
+      await this.#disconnect(record);
+      throw new CommandError(exitCode.failed, error.message);
+    }
   }
 
   async #grow(record: Activation, map: MultipathMap, wantedBytes: number): Promise<void> {

@@ -25,6 +25,7 @@ import {
   userOfMap,
   userOfPaths,
 } from "./multipath-map-io.ts";
+import { failStuckReads, revivePaths } from "./stuck-paths-io.ts";
 
 /**
  * Turns a volume into a multipath device of a Linux host, and back. It knows neither the cluster's
@@ -58,6 +59,7 @@ export async function connectDisk(
   await setDiskOwner(host, disk.wwn, owner);
   await registerWwn(host, disk.wwn);
   await writeRecords(host, disk);
+  if (findMap(host, disk.wwn) === undefined) await revivePaths(host, disk);
   await awaitSessions(host, disk);
   const map = await awaitMap(host, disk);
   await dropPortals(host, disk, disk.portals);
@@ -201,6 +203,7 @@ export async function releaseDisk(host: HostMachine, disk: DiskName, discardsQue
 export async function disconnectDisk(host: HostMachine, disk: DiskName): Promise<void> {
   await releaseDisk(host, disk);
   await unregisterWwn(host, disk.wwn);
+  await failStuckReads(host, disk);
   await dropPortals(host, disk, []);
   // multipathd may have made the map again before its paths were gone.
   await releaseDisk(host, disk);

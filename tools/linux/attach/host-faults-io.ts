@@ -2,6 +2,7 @@ import { CommandError, exitCode } from "../../exit-codes.ts";
 import { exitNotInstalled } from "../run-program-io.ts";
 import { type HostMachine, iscsiHostOf, namesAt, textAt } from "./host-machine-io.ts";
 import { ruleAgainstVolumes } from "./multipath-settings.ts";
+import { StuckPathError } from "./stuck-paths-io.ts";
 
 /**
  * What keeps a host from using volumes. `endisk attach`, `endisk doctor` and the CSI node plugin
@@ -15,6 +16,8 @@ export interface HostFault {
 }
 
 const rhelPackages = "iscsi-initiator-utils and device-mapper-multipath";
+/** Longer than the 30 s after which the kernel repeats a read. */
+const firstReadMsMax = 40_000;
 
 export function faultText({ text, remedy }: HostFault): string {
   return `${text}; run \`${remedy}\``;
@@ -86,10 +89,8 @@ export async function blacklistFaults({ run }: HostMachine): Promise<HostFault[]
  * multipath hangs on the path, as while the volume's restore is stuck.
  */
 export async function blacklistLineOf({ run }: HostMachine, device: string) {
-  const { exit, stdout, stderr } = await run("multipath", ["-d", "-v3", `/dev/${device}`]);
-  if (exit === null) {
-    const message = `the host is logged in, but /dev/${device} answers no read; see \`endisk status\``;
-    throw new CommandError(exitCode.unavailable, message);
-  }
+  const args = ["-d", "-v3", `/dev/${device}`];
+  const { exit, stdout, stderr } = await run("multipath", args, { timeoutMs: firstReadMsMax });
+  if (exit === null) throw new StuckPathError(device);
   return new RegExp(`\\b${device}: .*blacklisted.*`).exec(stdout + stderr)?.[0];
 }
