@@ -386,7 +386,7 @@ export class Leadership {
     for (const command of this.#mounts.deletionsDue(state, this.#nowMs())) this.#propose(command);
   }
 
-  /** Hosts of a full cluster are refused once rebalancing ends, so what it freed must show first. */
+  /** A full cluster refuses writes once rebalancing ends, so what it freed must show first. */
   #endRebalancing(state: ClusterState): void {
     const [bricks, nowMs] = [rebalancedBricks(state), this.#nowMs()];
     this.#rebalancedSinceMs = bricks.length > 0 ? (this.#rebalancedSinceMs ?? nowMs) : null;
