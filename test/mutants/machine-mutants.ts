@@ -214,7 +214,7 @@ export const machineMutants: readonly Mutant[] = [
     {
       name: "racks: a fragment is rebuilt beside another",
       file: "brick/cluster/volume-codes.ts",
-      text: "order.find(fitsBeside(chosen)) ?? ",
+      text: "tightLast.find(fitsBeside(chosen)) ?? ",
       instead: "",
       scenario: "fragments that share a rack are placed and rebuilt on different machines",
     },
