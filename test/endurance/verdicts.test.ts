@@ -51,7 +51,7 @@ test("a copy fails if it lacks a client's last transaction, an earlier one, or a
   assert.equal(judgeHistory([], []).holds, false);
 });
 
-test("each kind of leak fails a run, but growing data, a warm-up and a dip do not", () => {
+test("each kind of leak fails a run, but growing data and a warm-up do not", () => {
   const failuresWith = (change: (minute: number) => Partial<SiteSample>) =>
     judgeGrowth(runWith(change)).filter(({ holds }) => !holds).length / siteNames.length;
   const leaking = (minute: number) => ({
@@ -77,10 +77,6 @@ test("each kind of leak fails a run, but growing data, a warm-up and a dip do no
   );
   assert.equal(
     failuresWith((minute) => ({ all: leaking(Math.min(minute, 50)) })),
-    0,
-  );
-  assert.equal(
-    failuresWith((minute) => ({ all: leaking(minute >= 50 && minute < 75 ? 0 : 50) })),
     0,
   );
 });

@@ -131,9 +131,8 @@ const gauges: readonly Gauge[] = [
 const mean = (values: number[]) => values.reduce((sum, value) => sum + value, 0) / values.length;
 
 /**
- * Compares the means of the run's quarters, which have the same faults. A median would jump,
- * because the backup process runs for about half of the time. The last is judged by the higher of
- * the two before, because a restarted brick stays smaller until it gets work. A leak only rises.
+ * Compares the means of the last two quarters of the run, which have the same faults. A median
+ * would jump, because the backup process runs for about half of the time.
  */
 export function judgeGrowth({ startMs, endMs, samples }: RunRecord): Verdict[] {
   return siteNames.flatMap((name) => {
@@ -143,10 +142,10 @@ export function judgeGrowth({ startMs, endMs, samples }: RunRecord): Verdict[] {
     );
     return gauges.map((gauge) => {
       const means = [0, 1, 2, 3].map((at) => mean((quarters.get(at) ?? []).map(gauge.read)));
-      const [before, last] = [Math.max(means[1]!, means[2]!), means[3]!];
+      const [, , third, fourth] = means;
       const figures = means.map((value) => Number(value.toFixed(1))).join(", ");
       return {
-        holds: last <= before + gauge.noise(before),
+        holds: fourth! <= third! + gauge.noise(third!),
         text: `${name}: ${gauge.name}, by quarter: ${figures}`,
       };
     });
