@@ -9,6 +9,7 @@ import {
   type DiskName,
   dropPortals,
   logIn,
+  pathsOf,
   rescan,
   type Session,
   sessionsOf,
@@ -186,7 +187,7 @@ export async function releaseDisk(host: HostMachine, disk: DiskName, discardsQue
   const map = findMap(host, disk.wwn);
   const sessions = sessionsOf(host, disk);
   if (map !== undefined && discardsQueued) await setQueueing(host, map, false);
-  const paths = sessions.flatMap(({ blockDevice }) => blockDevice ?? []);
+  const paths = pathsOf(sessions);
   const user = await (map === undefined ? userOfPaths(host, paths) : userOfMap(host, map));
   if (user !== null) {
     const isQueueing = discardsQueued === false && !sessions.some(({ isLoggedIn }) => isLoggedIn);

@@ -199,6 +199,11 @@ export function sessionsOf(host: HostMachine, disk: Pick<Disk, "wwn">): Session[
   return sessionsByDisk(host)(disk);
 }
 
+/** The block devices of those sessions that the kernel has scanned. */
+export function pathsOf(sessions: readonly Session[]): string[] {
+  return sessions.flatMap(({ blockDevice }) => blockDevice ?? []);
+}
+
 /** Lists the host's sessions once, for a caller that then asks for many disks. */
 export function sessionsByDisk(host: HostMachine): (disk: Pick<Disk, "wwn">) => Session[] {
   const byIface = Map.groupBy(namesAt(host, sessionsFolder), (name) =>

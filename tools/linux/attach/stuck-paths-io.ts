@@ -2,7 +2,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { CommandError, exitCode } from "../../exit-codes.ts";
 import { type HostMachine, textAt } from "./host-machine-io.ts";
-import { type DiskName, sessionsOf } from "./iscsi-sessions-io.ts";
+import { type DiskName, pathsOf, sessionsOf } from "./iscsi-sessions-io.ts";
 
 /**
  * The kernel reads the partition table of each new path, and a logout waits for that. If the volume
@@ -21,20 +21,17 @@ export class StuckPathError extends CommandError {
 export async function failStuckReads(host: HostMachine, disk: DiskName): Promise<void> {
   const isReading = (path: string) =>
     Number.parseInt(textAt(host, `/sys/block/${path}/inflight`), 10) > 0;
-  if (pathsOf(host, disk).some(isReading)) await changeStates(host, disk, "running", "offline");
+  const paths = pathsOf(sessionsOf(host, disk));
+  if (paths.some(isReading)) await changeStates(host, paths, "running", "offline");
 }
 
 /** Undoes `failStuckReads`, in case no logout has followed it. */
 export function revivePaths(host: HostMachine, disk: DiskName): Promise<void> {
-  return changeStates(host, disk, "offline", "running");
+  return changeStates(host, pathsOf(sessionsOf(host, disk)), "offline", "running");
 }
 
-function pathsOf(host: HostMachine, disk: DiskName): string[] {
-  return sessionsOf(host, disk).flatMap(({ blockDevice }) => blockDevice ?? []);
-}
-
-async function changeStates(host: HostMachine, disk: DiskName, from: string, to: string) {
-  for (const path of pathsOf(host, disk)) {
+async function changeStates(host: HostMachine, paths: readonly string[], from: string, to: string) {
+  for (const path of paths) {
     const file = `/sys/block/${path}/device/state`;
     if (textAt(host, file) !== from) continue;
     // The kernel needs the newline. It refuses the change if the path is being removed.

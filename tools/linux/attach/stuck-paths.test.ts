@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempDisposableSync } from "node:fs";
+import { mkdtempDisposableSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -27,6 +27,8 @@ test("a disk's paths go offline only while a read hangs, and return for the next
   replaceFile(host, "/sys/block/sdb/inflight", "       1        0\n");
   await failStuckReads(host, disk);
   assert.deepEqual(states(), ["offline", "offline", "running"]);
+  // The kernel ignores a state without a newline.
+  assert.equal(readFileSync(join(host.root, "/sys/block/sda/device/state"), "utf8"), "offline\n");
   await revivePaths(host, disk);
   assert.deepEqual(states(), ["running", "running", "running"]);
 });
