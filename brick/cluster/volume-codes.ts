@@ -102,7 +102,8 @@ export function fragmentBricks(
   const wanted = { copies: widthOf(code), deviceClass: code.deviceClass };
   const order = fragmentPlacement(state, wanted).orderNear(key, near);
   const isTight = (brick: BrickNumber) => !mayTake(brickOf(state, brick), "background");
-  return bricksInOrder(state, code, order, holders, canTake, order.filter(isTight));
+  const tight = isAnyBrickTight(state) ? order.filter(isTight) : [];
+  return bricksInOrder(state, code, order, holders, canTake, tight);
 }
 
 /** The bricks on which rebalancing wants the fragments of a chunk that has these `holders`. */
