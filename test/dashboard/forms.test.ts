@@ -225,9 +225,11 @@ test("a volume with the form's defaults is destroyed at once, and the audit log 
   await page.getByText("constructor is destroyed", { exact: true }).waitFor();
   assert.deepEqual((await cluster.callApi("GET /v1/deleted-volumes")).items, []);
   await open("/audit");
+  const creation = page.getByText("POST /v1/volumes,").first();
+  await creation.waitFor();
   await field("Find entries").fill("OWNER constructor delete");
   await page.keyboard.press("Enter");
-  await page.getByText("POST /v1/volumes,").first().waitFor({ state: "detached" });
+  await creation.waitFor({ state: "detached" });
   assert.match(
     await page.locator(".audit li").innerText(),
     /POST \/v1\/volumes\/constructor\/delete/,
