@@ -82,7 +82,7 @@ const launcher = `file://${process.argv[1]}`;
 for (const name of [
   ...["../csi/node/node-plugin", "../csi/node/registration-io", "../csi/identity", "commands/csi"],
   "../csi/node/node-host-io",
-  ...["command-line/root-command", "command-line/variables", "runtime/memory-settings"],
+  ...["root-command", "command-line/variables", "runtime/memory-settings"],
 ]) {
   await import(new URL(`${name}.js`, launcher).href);
 }
