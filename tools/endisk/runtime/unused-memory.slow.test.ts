@@ -1,38 +1,40 @@
 import assert from "node:assert/strict";
+import { pbkdf2Sync } from "node:crypto";
 import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { runInNewContext } from "node:vm";
+import { threadCpuMs } from "../../../brick/rpc/turns-io.ts";
 import { KiB, MiB } from "../../../brick/sizes.ts";
-import { collectWhenIdle, idleLooksToTrim, lookEveryMs, trimNearBudget } from "./unused-memory.ts";
+import {
+  collectWhenIdle,
+  idleCpuMsMax,
+  idleLooksToTrim,
+  lookEveryMs,
+  trimNearBudget,
+} from "./unused-memory.ts";
 
-test("an idle process collects its garbage, a busy one does not", async (t) => {
-  // Let the event loop start, since its utilization is measured only from then on.
-  await delay(1);
+test("an idle process collects its garbage even if it is held up, a busy one does not", async (t) => {
   t.mock.timers.enable({ apis: ["setInterval"] });
   collectWhenIdle();
   const left = leaveGarbage();
-  // Yield once: a new WeakRef keeps its target alive until the current tick ends.
-  await delay(1);
-  work(100);
-  t.mock.timers.tick(lookEveryMs);
-  assert.equal(isThere(left), true);
-  // On a loaded machine, a process that waits for the processor would count as busy.
-  t.mock.method(performance, "eventLoopUtilization", () => ({ utilization: 0 }));
-  await delay(1);
-  t.mock.timers.tick((idleLooksToTrim - 1) * lookEveryMs);
-  assert.equal(isThere(left), true, "a short pause does not count");
-  await delay(1);
-  t.mock.timers.tick(lookEveryMs);
-  assert.equal(isThere(left), false);
+  const isThereAfter = async (looks: number, spend: (forMs: number) => void) => {
+    for (let look = 0; look < looks; look += 1) {
+      // A WeakRef that was made or read keeps its target alive until the current tick ends.
+      await delay(1);
+      spend(1.2 * idleCpuMsMax);
+      t.mock.timers.tick(lookEveryMs);
+    }
+    return isThere(left);
+  };
+  assert.equal(await isThereAfter(idleLooksToTrim, work), true);
+  assert.equal(await isThereAfter(idleLooksToTrim - 1, wait), true, "a short pause does not count");
+  assert.equal(await isThereAfter(1, wait), false);
 });
 
 test("a process that stays idle returns fragmented heap memory to the system", async (t) => {
-  await delay(1);
   t.mock.timers.enable({ apis: ["setInterval"] });
-  // On a loaded machine, a process that waits for the processor would count as busy.
-  t.mock.method(performance, "eventLoopUtilization", () => ({ utilization: 0 }));
-  collectWhenIdle();
   const kept = everySixteenth();
+  collectWhenIdle();
   const rest = async () => {
     await delay(200);
     t.mock.timers.tick(lookEveryMs);
@@ -78,7 +80,13 @@ function isThere(left: WeakRef<object>): boolean {
   return left.deref() !== undefined;
 }
 
-/** Blocks without allocating, so that V8 has no reason of its own to collect garbage. */
+/** Computes with few allocations, so that V8 has no reason of its own to collect garbage. */
 function work(forMs: number): void {
+  const endMs = threadCpuMs() + forMs;
+  while (threadCpuMs() < endMs) pbkdf2Sync("", "", 10_000, 1, "sha1");
+}
+
+/** Holds up the event loop without using the processor, as waiting for a core does. */
+function wait(forMs: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, forMs);
 }

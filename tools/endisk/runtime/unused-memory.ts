@@ -2,6 +2,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { dropSpareMemory } from "../../../brick/memory/lent-memory.ts";
 import { trimHeap } from "../../../brick/platform/linux/c-library-io.ts";
+import { threadCpuMs } from "../../../brick/rpc/turns-io.ts";
 import { MiB } from "../../../brick/sizes.ts";
 
 /**
@@ -14,24 +15,27 @@ import { MiB } from "../../../brick/sizes.ts";
 export const lookEveryMs = 5000;
 /** The number of consecutive idle checks before memory is released. */
 export const idleLooksToTrim = 3;
-/** A process counts as idle below this utilization. */
-const idleShareMax = 0.05;
+/**
+ * A process is idle if its main thread ran for at most this long between two checks. The event
+ * loop's utilization would count waiting for a core too, which on a busy machine takes far longer.
+ */
+export const idleCpuMsMax = lookEveryMs / 20;
 
 /** Runs V8's GC (about 80 ms) whenever the process becomes idle. Call it after start-up. */
 export function collectWhenIdle(): void {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as (how: Readonly<Record<string, string>>) => void;
-  let before = performance.eventLoopUtilization();
+  let beforeMs = threadCpuMs();
   let idleChecks = 0;
   const check = () => {
-    const isIdle = performance.eventLoopUtilization(before).utilization <= idleShareMax;
+    const isIdle = threadCpuMs() - beforeMs <= idleCpuMsMax;
     idleChecks = isIdle ? idleChecks + 1 : 0;
     if (idleChecks === idleLooksToTrim) {
       dropSpareMemory();
       collect({ type: "major", execution: "sync", flavor: "last-resort" });
       trimHeap();
     }
-    before = performance.eventLoopUtilization();
+    beforeMs = threadCpuMs();
   };
   setInterval(check, lookEveryMs).unref();
 }
