@@ -1,3 +1,4 @@
+import { threadCpuMs } from "../../brick/rpc/turns-io.ts";
 import type { Coverage } from "./coverage.ts";
 import { type FuzzLoop, Round } from "./round.ts";
 
@@ -34,24 +35,19 @@ class RealLoop implements FuzzLoop {
   }
 
   timed(act: () => void): void {
-    const startedMs = threadMs();
+    const startedMs = threadCpuMs();
     act();
     // Time each synchronous call as one event-loop turn. `turn` adds the time of its promises.
-    this.#turnMs = Math.max(this.#turnMs, threadMs() - startedMs);
+    this.#turnMs = Math.max(this.#turnMs, threadCpuMs() - startedMs);
   }
 
   async turn(): Promise<void> {
-    const startedMs = threadMs();
+    const startedMs = threadCpuMs();
     await new Promise<void>((resolve) => setImmediate(resolve));
-    this.turnMsMax = Math.max(this.turnMsMax, this.#turnMs + threadMs() - startedMs);
+    this.turnMsMax = Math.max(this.turnMsMax, this.#turnMs + threadCpuMs() - startedMs);
     this.#turnMs = 0;
     if (this.#failure !== null) throw this.#failure;
   }
-}
-
-function threadMs(): number {
-  const { user, system } = process.threadCpuUsage();
-  return (user + system) / 1000;
 }
 
 /** Runs one fuzz round until `mutatedGoal` PDUs are mutated. The same arguments reproduce it. */
